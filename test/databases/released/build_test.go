@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/yekbar-go/yekbar/internal/probe/release"
 )
 
 // shopMain runs the package shop until its standard input ends.
@@ -42,26 +44,26 @@ import (
 func main() { os.Exit(billing.Main()) }
 `
 
-// A release has the paths of programs that were built from a released commit.
-type release struct{ shop, yekbar string }
+// programs has the paths of programs that were built from the release.
+type programs struct{ shop, yekbar string }
 
-func buildRelease(t *testing.T, commit string) release {
+func buildRelease(t *testing.T) programs {
 	t.Helper()
-	c := checkOut(t, commit)
-	return release{shop: c.buildService("shop", shopMain), yekbar: c.build("yekbar", filepath.Join(c.tree, "cmd", "yekbar"))}
+	c := checkOut(t)
+	return programs{shop: c.buildService("shop", shopMain), yekbar: c.build("yekbar", filepath.Join(c.tree, "cmd", "yekbar"))}
 }
 
-// A checkout has the files of a commit.
+// A checkout has the files of the release.
 type checkout struct {
 	*testing.T
-	commit, tree string
+	tree string
 }
 
-// checkOut needs git, and a clone that has the commit.
-func checkOut(t *testing.T, commit string) checkout {
+// checkOut needs git, and a clone that has the release's commit.
+func checkOut(t *testing.T) checkout {
 	t.Helper()
-	c, archive := checkout{t, commit, t.TempDir()}, filepath.Join(t.TempDir(), "tree.tar")
-	c.run(filepath.Join("..", "..", ".."), "git", "archive", "--output", archive, commit)
+	c, archive := checkout{t, t.TempDir()}, filepath.Join(t.TempDir(), "tree.tar")
+	c.run(filepath.Join("..", "..", ".."), "git", "archive", "--output", archive, release.Commit)
 	c.run(c.tree, "tar", "-xf", archive)
 	return c
 }
@@ -71,7 +73,7 @@ func (c checkout) run(dir, program string, args ...string) {
 	cmd := exec.CommandContext(c.Context(), program, args...)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOWORK="+filepath.Join(c.tree, "go.work"))
 	if out, err := cmd.CombinedOutput(); err != nil {
-		c.Fatalf("build commit %s: %s %q: %v\n%s", c.commit, program, args, err, out)
+		c.Fatalf("build commit %s: %s %q: %v\n%s", release.Commit, program, args, err, out)
 	}
 }
 

@@ -9,9 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/test/databases/released/ledger"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -36,8 +34,8 @@ func main() {
 }
 `
 
-// A ledgerSite has a database, and a stream that takes its messages from another one. Since
-// f734c3b5, these messages have the header yekbar-origin.
+// A ledgerSite has a database, and a stream that takes its messages from another one. These
+// messages have the header yekbar-origin.
 type ledgerSite struct {
 	*testing.T
 	database, broker, subject string
@@ -80,46 +78,24 @@ func (s *ledgerSite) pay(program, orders string) {
 	}
 }
 
-func (s *ledgerSite) want(booked string, dead int) {
+func (s *ledgerSite) want(booked string) {
 	s.Helper()
 	var got string
 	var held int
 	must.Succeed(s, s.pool.QueryRow(s.Context(), "SELECT string_agg(name, '' ORDER BY name), (SELECT count(*) FROM yekbar.held_messages) FROM ledger").Scan(&got, &held))
-	if got != booked || held != dead {
-		s.Errorf("%q is booked, and %d messages are held; want %q and %d", got, held, booked, dead)
+	if got != booked || held != 0 {
+		s.Errorf("%q is booked, and %d messages are held; want %q and none", got, held, booked)
 	}
 }
 
 func TestClaimsAreSharedWithReleasedWorkers(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
-	for _, commit := range []string{"c8e3f5d", "f734c3b5", "d833b7bc"} {
-		released := checkOut(t, commit).buildService("ledger", ledgerMain)
+	released, s := checkOut(t).buildService("ledger", ledgerMain), newLedgerSite(t)
 
-		t.Run("an ID over all headers beside "+commit, func(t *testing.T) {
-			s := newLedgerSite(t)
-			s.pay(released, "ab")
-			s.pay("", "bc")
-			s.pay(released, "abcd") // a rollback
-			s.pay("", "abcd")
-			s.want("abcd", 0)
-		})
-	}
-}
-
-func TestAReleasedWorkerAcceptsTheClaimsOfIgnoredMessages(t *testing.T) {
-	servers.Long(t)
-	t.Parallel()
-	released, s := checkOut(t, "f734c3b5").buildService("ledger", ledgerMain), newLedgerSite(t)
-	consumer := must.Get(yekbar.NewConsumer("ledger", pgxstore.New(s.pool, pgxstore.Config{}), ledger.Book, yekbar.Config{
-		ID: ledger.ID, Ignore: func(m *yekbar.Message) bool { return string(m.Payload) != "paid" },
-	}))
-	s.send("created", "abc")
-	s.send("paid", "a")
-	must.Succeed(t, ledger.Work(t.Context(), consumer, s.broker, 4))
-	must.Get(s.pool.Exec(t.Context(), "DELETE FROM yekbar.positions"))
-
-	// It suspects no restore, and knows the copy of a. It can't replace the claim of b, but keeps that payment.
 	s.pay(released, "ab")
-	s.want("a", 1)
+	s.pay("", "bc")
+	s.pay(released, "abcd") // a rollback
+	s.pay("", "abcd")
+	s.want("abcd")
 }

@@ -20,7 +20,7 @@ import (
 // current stands for the package billing of this tree. Its program is the test binary.
 const current = ""
 
-// This is not in TestMain, whose file is copied into earlier releases.
+// The test binary is that program if its variable is set.
 func init() {
 	if os.Getenv(billing.Variable) != "" {
 		os.Exit(billing.Main())

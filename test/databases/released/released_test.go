@@ -20,7 +20,7 @@ import (
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 )
 
-// versions returns the released schema versions.
+// versions returns the schema versions of the stored databases.
 func versions(t *testing.T) (all []int) {
 	t.Helper()
 	dirs, err := filepath.Glob(filepath.Join("testdata", "[0-9]*"))
@@ -77,51 +77,50 @@ func TestDatabases(t *testing.T) {
 }
 
 // aboutTheServer matches recorded statements that read none of the tables, and can fail on
-// MySQL. Releases ask it for another variable. Its PROCESSLIST depends on other tests.
+// MySQL. The release asks it for another variable. Its PROCESSLIST depends on other tests.
 var aboutTheServer = regexp.MustCompile(`@@tx_isolation|information_schema\.PROCESSLIST`)
 
-// Statements of released workers and relays must work on the migrated tables,
+// Statements of the release's workers and relays must work on the migrated tables,
 // because these run beside new ones while a service is deployed.
 func TestStatements(t *testing.T) {
-	for _, version := range versions(t) {
-		for _, server := range allServers() {
-			d := server.dialect
-			t.Run(strconv.Itoa(version)+" "+server.name, func(t *testing.T) {
-				t.Parallel()
-				p := server.open(t)
-				p.exec(t, migration(t, d, 0, version))
-				if err := sqlstore.New(p.guarded(t), p.store, sqlstore.Config{}).Migrate(t.Context()); err != nil {
+	version := slices.Max(versions(t))
+	for _, server := range allServers() {
+		d := server.dialect
+		t.Run(server.name, func(t *testing.T) {
+			t.Parallel()
+			p := server.open(t)
+			p.exec(t, migration(t, d, 0, version))
+			if err := sqlstore.New(p.guarded(t), p.store, sqlstore.Config{}).Migrate(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			var oldest int
+			if err := p.db.QueryRowContext(t.Context(), "SELECT min_compatible FROM "+schema.Names{}.Table(d, schema.SchemaVersion)).Scan(&oldest); err != nil {
+				t.Fatal(err)
+			}
+			if oldest > version {
+				t.Errorf("the migrated tables refuse releases below version %d, but workers of version %d may run while the tables are migrated; migrations may only add things", oldest, version)
+			}
+			n := 0
+			lines := json.NewDecoder(strings.NewReader(read(t, "testdata", strconv.Itoa(version), string(d)+".jsonl")))
+			lines.UseNumber()
+			for ; ; n++ {
+				var s statement
+				if err := lines.Decode(&s); errors.Is(err, io.EOF) {
+					break
+				} else if err != nil {
 					t.Fatal(err)
 				}
-				var oldest int
-				if err := p.db.QueryRowContext(t.Context(), "SELECT min_compatible FROM "+schema.Names{}.Table(d, schema.SchemaVersion)).Scan(&oldest); err != nil {
-					t.Fatal(err)
+				if aboutTheServer.MatchString(s.SQL) && drivers.IsMySQL(t, p.db) {
+					continue
 				}
-				if oldest > version {
-					t.Errorf("the migrated tables refuse releases below version %d, but workers of version %d may run while the tables are migrated; migrations may only add things", oldest, version)
+				if err := p.try(t.Context(), s); err != nil {
+					t.Errorf("the release executes this statement, which fails on the migrated tables with error %v: %s", err, s.SQL)
 				}
-				n := 0
-				lines := json.NewDecoder(strings.NewReader(read(t, "testdata", strconv.Itoa(version), string(d)+".jsonl")))
-				lines.UseNumber()
-				for ; ; n++ {
-					var s statement
-					if err := lines.Decode(&s); errors.Is(err, io.EOF) {
-						break
-					} else if err != nil {
-						t.Fatal(err)
-					}
-					if aboutTheServer.MatchString(s.SQL) && drivers.IsMySQL(t, p.db) {
-						continue
-					}
-					if err := p.try(t.Context(), s); err != nil {
-						t.Errorf("releases of version %d execute this statement, which fails on the migrated tables with error %v: %s", version, err, s.SQL)
-					}
-				}
-				if n < 50 {
-					t.Errorf("testdata has only %d recorded statements, want more", n)
-				}
-			})
-		}
+			}
+			if n < 50 {
+				t.Errorf("testdata has only %d recorded statements, want more", n)
+			}
+		})
 	}
 }
 

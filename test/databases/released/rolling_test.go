@@ -3,17 +3,18 @@ package released
 import (
 	"testing"
 
-	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
-// besideRelease runs a test in which orders and their copies keep coming. old is the package
-// billing as the released commit builds it.
-func besideRelease(t *testing.T, commit string, run func(f *firm, old string)) {
+// besideRelease runs a test on today's tables, in which orders and their copies keep coming. old is
+// the package billing as the release builds it.
+func besideRelease(t *testing.T, run func(f *firm, old string)) {
 	servers.Long(t)
 	t.Parallel()
-	old := checkOut(t, commit).buildService("billing", billingMain)
-	onEachVersion(t, func(f *firm) { run(f, old) })
+	old := checkOut(t).buildService("billing", billingMain)
+	onEachDatabase(t, func(t *testing.T, d drivers.Driver) { run(newFirm(t, d, schema.Version), old) })
 }
 
 // roll starts a program beside a process, and stops that one when both have worked.
@@ -34,15 +35,11 @@ func (f *firm) upgradeAndRollBack(old string) {
 }
 
 func TestARollingUpgradeAndItsRollbackAreHarmless(t *testing.T) {
-	t.Parallel()
-	for _, commit := range []string{"c8e3f5d", "f734c3b5", "d833b7bc"} {
-		t.Run(commit, func(t *testing.T) { besideRelease(t, commit, (*firm).upgradeAndRollBack) })
-	}
+	besideRelease(t, (*firm).upgradeAndRollBack)
 }
 
-// The release knows neither the short leases of effects nor their renewal.
 func TestTheReleaseTakesOverFromAProcessThatIsKilledInACall(t *testing.T) {
-	besideRelease(t, "c8e3f5d", func(f *firm, old string) {
+	besideRelease(t, func(f *firm, old string) {
 		earlier, later := f.launch(old).works(), f.launch(current).works()
 		f.provider.victim.Store(later)
 		earlier.until("outlive the other process", later.HasEnded)
@@ -54,25 +51,12 @@ func TestTheReleaseTakesOverFromAProcessThatIsKilledInACall(t *testing.T) {
 	})
 }
 
-func TestBothReleasesWorkWhileTheTablesGoUpAndDown(t *testing.T) {
-	besideRelease(t, "c8e3f5d", func(f *firm, old string) {
-		earlier, later := f.launch(old).works(), f.launch(current).works()
-		for _, version := range []int{7, 6, 7} {
-			must.Succeed(f, f.store.MigrateTo(f.Context(), version))
-			earlier.works()
-			later = f.roll(later, current)
-		}
-		earlier.stop()
-		f.finish(later)
-	})
-}
-
 func TestARollingRenameOfAConsumerAndItsReversal(t *testing.T) {
-	besideRelease(t, "c8e3f5d", func(f *firm, old string) { f.renameAndReverse(old, &f.config.Consumer) })
+	besideRelease(t, func(f *firm, old string) { f.renameAndReverse(old, &f.config.Consumer) })
 }
 
 func TestARollingRenameOfAnEffectAndItsReversal(t *testing.T) {
-	besideRelease(t, "c8e3f5d", func(f *firm, old string) { f.renameAndReverse(old, &f.config.Effect) })
+	besideRelease(t, func(f *firm, old string) { f.renameAndReverse(old, &f.config.Effect) })
 }
 
 // renameAndReverse changes names, which is a field of the firm's configuration.
@@ -93,7 +77,7 @@ func (f *firm) renameAndReverse(old string, names *[]string) {
 }
 
 func TestTheAlarmPausesAnEffectOfTheRelease(t *testing.T) {
-	besideRelease(t, "c8e3f5d", func(f *firm, old string) {
+	besideRelease(t, func(f *firm, old string) {
 		f.restore(f.outdatedBackup(old))
 		f.launch(current).fails(pausesEffect)
 		f.wantAlarm(old, f.orders)

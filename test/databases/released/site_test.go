@@ -193,24 +193,11 @@ func (s *site) startShop(program, driver string) *job {
 		if program == "" {
 			return shop.Run(ctx, driver, s.dsn)
 		}
-
-		const starts = 10
-		var err error
-		for range starts {
-			err = s.runShopProgram(ctx, program, driver)
-			if err == nil || !strings.Contains(err.Error(), earlyMySQLError) {
-				break
-			}
-		}
-		return err
+		return s.runShopProgram(ctx, program, driver)
 	})
 }
 
-// earlyMySQLError ends a program of the first two releases if it connects to MySQL 9 while another
-// session's statement has binary bytes. The tests then start that program again.
-const earlyMySQLError = "Error 3854"
-
-// runShopProgram runs the shop of a release until ctx ends.
+// runShopProgram runs the shop of the release until ctx ends.
 func (s *site) runShopProgram(ctx context.Context, program, driver string) error {
 	cmd := exec.CommandContext(ctx, program, driver, s.dsn)
 	in, err := cmd.StdinPipe()

@@ -18,7 +18,6 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
-	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -49,17 +48,15 @@ func TestWorkGoesOnDuringTheMigration(t *testing.T) {
 	})
 }
 
-// So do the workers and relays of released commits. Their programs accept the new tables.
+// So do the worker and the relay of the release, on each version of the tables that it accepts.
+// Its program accepts the new tables.
 //
-// test/databases/BENCHMARKS.md has the longest times without a commit for 02aeab4.
-func TestReleasesGoOnDuringTheMigration(t *testing.T) {
+// test/databases/BENCHMARKS.md has the longest times without a commit for version 4.
+func TestTheReleaseGoesOnDuringTheMigration(t *testing.T) {
 	servers.Long(t)
-	for _, c := range []struct {
-		commit          string
-		version, claims int
-	}{{"d833b7bc", 11, 10_000}, {"f734c3b5", 9, 10_000}, {"c8e3f5d", 6, 10_000}, {"02aeab4", 4, 1_000_000}, {"b5ea703", 3, 10_000}} {
-		t.Run(c.commit, func(t *testing.T) {
-			r := buildRelease(t, c.commit)
+	r := buildRelease(t)
+	for _, c := range []struct{ version, claims int }{{11, 10_000}, {9, 10_000}, {6, 10_000}, {4, 1_000_000}} {
+		t.Run(fmt.Sprint("version ", c.version), func(t *testing.T) {
 			for _, name := range append(onServers, "modernc", "pgxstore") {
 				t.Run(name, func(t *testing.T) { // one after the other, so that the gaps say something
 					d := drivers.Named(t, strings.TrimSuffix(name, "store"))
@@ -76,7 +73,7 @@ func TestReleasesGoOnDuringTheMigration(t *testing.T) {
 						"dead list shop --limit 2": "old-",
 						"audit shop --limit 1":     "night",
 					} {
-						out, err := runReleased(t, r.yekbar, append(strings.Fields(command), "--database", user.url)...)
+						out, err := exec.CommandContext(t.Context(), r.yekbar, append(strings.Fields(command), "--database", user.url)...).CombinedOutput()
 						// Exit status 1: something needs a person, such as the dead messages.
 						if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && exit.ExitCode() == 1 {
 							err = nil
@@ -229,20 +226,6 @@ func TestInterruptedMigrationIsFinished(t *testing.T) {
 	})
 }
 
-// A released program waits for the migration's lock in a statement, and a build waits for older
-// statements. So the lock must be free during a build.
-func TestReleasedMigrationPassesABuild(t *testing.T) {
-	t.Parallel()
-	s := newSite(t, drivers.Named(t, "pgx"), 3)
-	end := s.holdOpen(writeHeld)
-	migration := s.start(s.store.Migrate)
-	s.untilWaiting("CREATE INDEX")
-	must.Succeed(s, s.newStore().MigrateTo(t.Context(), 4)) // takes the same locks as 02aeab4
-	end()
-	must.Succeed(s, migration.wait())
-	s.wantMigrated()
-}
-
 // With --lock-wait, the migration gives up on a transaction that stays open.
 func TestMigrationGivesUp(t *testing.T) {
 	t.Parallel()
@@ -334,16 +317,4 @@ func TestStoreFollowsTheVersion(t *testing.T) {
 		}
 		wantNotMigrated("the second use")
 	})
-}
-
-// runReleased runs a command of a released program, and repeats it after earlyMySQLError.
-func runReleased(t *testing.T, program string, args ...string) (out []byte, err error) {
-	await.Success(t, func() error {
-		out, err = exec.CommandContext(t.Context(), program, args...).CombinedOutput()
-		if strings.Contains(string(out), earlyMySQLError) {
-			return errors.New(string(out))
-		}
-		return nil
-	})
-	return out, err
 }

@@ -1,14 +1,11 @@
-// Package lastrelease tests that the programs of a release behave the same with today's
-// libraries. make lint-api compares only signatures.
+// Package lastrelease tests that the examples of the release work with today's libraries.
+// make lint-api compares only signatures.
 //
-// It takes from a released commit the tests that a user could have written, and the examples. Then
-// it runs their short tests with the libraries of the working tree. A test file is taken if it is
-// in the external test package of a public package, and needs nothing internal but some helpers.
+// It takes the folder examples from the release's commit, follows the upgrade steps there, and
+// builds it with the libraries of the working tree. Then it runs the examples' short tests.
 //
 //	go test -count=1 -timeout 30m -v ./test/program/lastrelease
 //
-// If a released test fails, repair the library. Only if no right program breaks, add the test to
-// accepted_test.go. A break that the released tests have missed goes to breaks_test.go.
-//
-// After a release, put its commit first in release_test.go, and drop the oldest one.
+// If an example fails, repair the library. If users gain from the break, write an upgrade step in
+// the changelog instead, and follow it in upgrade_test.go.
 package lastrelease

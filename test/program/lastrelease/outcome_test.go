@@ -2,8 +2,8 @@ package lastrelease
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -76,10 +76,7 @@ func readEvents(t *testing.T, events []byte) outcome {
 }
 
 func folderOf(importPath string) string {
-	for _, root := range []string{userModule, module} {
-		importPath = strings.TrimPrefix(importPath, root)
-	}
-	return cmp.Or(strings.TrimPrefix(importPath, "/"), ".")
+	return strings.TrimPrefix(importPath, userModule+"/")
 }
 
 // unfinished returns the output of a package and of those tests that have not passed.
@@ -101,6 +98,16 @@ func (o outcome) hasFailureBelow(parent testID) bool {
 		}
 	}
 	return false
+}
+
+// problems returns a text for each failure.
+func (o outcome) problems() []string {
+	var problems []string
+	for id, said := range o.failed {
+		problems = append(problems, fmt.Sprintf("%s fails:\n%s", id, said))
+	}
+	slices.Sort(problems)
+	return problems
 }
 
 // countTests counts tests without their subtests.

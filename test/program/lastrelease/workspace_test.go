@@ -4,49 +4,36 @@ import (
 	"archive/zip"
 	"bytes"
 	"io/fs"
-	"maps"
 	"os"
 	"os/exec"
-	"path"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/release"
 )
 
 const (
 	top    = "../../.."
 	module = "github.com/yekbar-go/yekbar"
-	// userModule has the release's tests. It is not below module, so the compiler refuses an import
+	// userModule has the release's examples. It is not below module, so the compiler refuses an import
 	// of today's internal packages.
 	userModule = "example.com/user"
 )
 
-// newWorkspace returns a temporary folder with a release's black-box tests and examples. Its
+// newWorkspace returns a temporary folder with the release's examples, after the upgrade steps. Its
 // go.work joins them with the libraries of the working tree.
-func newWorkspace(t *testing.T, commit string) string {
+func newWorkspace(t *testing.T) string {
 	t.Helper()
-	files := readCommit(t, commit)
-
-	leftOut := map[string]int{}
-	for _, s := range selectSources(t, files) {
-		if s.leftOut == "" {
-			files[s.path] = moveImports(files[s.path])
-			continue
-		}
-		delete(files, s.path)
-		if s.isTest() {
-			leftOut[s.leftOut]++
-		}
-	}
-	for _, reason := range slices.Sorted(maps.Keys(leftOut)) {
-		t.Logf("left out: %d test files that %s", leftOut[reason], reason)
+	files := readExamples(t)
+	must.Succeed(t, upgrade(files, edits, must.Get(release.ReadSteps(top))))
+	for name, text := range files {
+		files[name] = bytes.ReplaceAll(text, []byte(`"`+module+"/examples"), []byte(`"`+userModule+"/examples"))
 	}
 
-	// All files form one module. It requires nothing, because the workspace has today's requirements.
-	maps.DeleteFunc(files, func(name string, _ []byte) bool { return path.Base(name) == "go.mod" || name == "go.work" })
+	// The module requires nothing, because the workspace has today's requirements.
+	delete(files, "examples/go.mod")
 	files["go.mod"] = []byte("module " + userModule + "\n\ngo 1.26.0\n")
 	files["go.work.sum"] = must.Get(os.ReadFile(filepath.Join(top, "go.work.sum")))
 
@@ -62,10 +49,11 @@ func newWorkspace(t *testing.T, commit string) string {
 	return folder
 }
 
-// readCommit returns the files of a commit by their paths. It needs a clone that has the commit.
-func readCommit(t *testing.T, commit string) map[string][]byte {
+// readExamples returns the files of the release's examples, by their paths. It needs a clone that
+// has the commit. The example for Pub/Sub is left out, because the workspace lacks its libraries.
+func readExamples(t *testing.T) map[string][]byte {
 	t.Helper()
-	packed := output(t, exec.CommandContext(t.Context(), "git", "-C", top, "archive", "--format=zip", "-0", commit))
+	packed := output(t, exec.CommandContext(t.Context(), "git", "-C", top, "archive", "--format=zip", "-0", release.Commit, "examples", ":!examples/pubsub"))
 	archive := must.Get(zip.NewReader(bytes.NewReader(packed), int64(len(packed))))
 
 	files := map[string][]byte{}
@@ -75,14 +63,6 @@ func readCommit(t *testing.T, commit string) map[string][]byte {
 		}
 	}
 	return files
-}
-
-// moveImports makes a file import the release's helpers and examples instead of today's.
-func moveImports(text []byte) []byte {
-	for _, folder := range append([]string{"examples"}, helpers...) {
-		text = bytes.ReplaceAll(text, []byte(`"`+module+"/"+folder), []byte(`"`+userModule+"/"+folder))
-	}
-	return text
 }
 
 // goCommand returns a call of go in the workspace of a folder.

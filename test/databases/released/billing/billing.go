@@ -1,5 +1,5 @@
 // Package billing is a service with a consumer over NATS and an effect. It uses only what
-// c8e3f5d had, so that tests can build it with that release too.
+// the release has, so that tests can build it with the release too.
 //
 // The consumer writes each order into the table booked, and plans its charge.
 package billing

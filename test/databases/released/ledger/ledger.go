@@ -1,5 +1,5 @@
 // Package ledger is a consumer whose ID is a hash of all headers. It is built unchanged against
-// the released libraries since c8e3f5d, and against today's.
+// the libraries of the release, and against today's.
 package ledger
 
 import (

@@ -1,5 +1,5 @@
 // Package shop is a service that keeps a worker and a relay busy. It uses only what the
-// first release had, so that tests can build it with any release.
+// release has, so that tests can build it with the release too.
 //
 // Its messages form chains. The handler of a message writes a row into the table applied,
 // and adds the next message of the chain to the outbox, twice. The relay sends that to the

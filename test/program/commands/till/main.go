@@ -3,7 +3,7 @@
 //
 //	till DRIVER DSN BROKER FILE
 //
-// Tests also build it with commit c8e3f5d, so it uses nothing newer.
+// Tests also build it with the release, so it uses nothing newer.
 package main
 
 import (
