@@ -60,7 +60,7 @@ func resetSQL(ctx context.Context, can *abilities.Set, by yekbar.Actor) error {
 	}
 }
 
-// complete adds missing tables and initial rows. Tables of a usable version keep that version.
+// complete adds missing tables and initial rows. It migrates older tables.
 func (r *sqlReset) complete(ctx context.Context, migrator yekbar.Migrator) (err error) {
 	if r.state, err = initialrows.Inspect(ctx, r.db, r.dialect, r.names); err != nil {
 		return err
@@ -71,7 +71,7 @@ func (r *sqlReset) complete(ctx context.Context, migrator yekbar.Migrator) (err 
 		}
 	}
 
-	if r.state.Version >= schema.MinVersion {
+	if r.state.Version >= schema.Version {
 		return nil
 	}
 	return migrator.Migrate(ctx)

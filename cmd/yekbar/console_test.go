@@ -145,7 +145,6 @@ func (v *visitor) submit(containing string, fields url.Values) {
 
 func TestConsoleSignsInWithALink(t *testing.T) {
 	s := newShop(t)
-	s.want(0, "", "migrate", "--to", "4", "--force")
 	server := startServer(t, "console", "--database", s.url, "--read-timeout", "1m", "--prefix", "yekbar_", "--by", "ada", "--name", "My shop")
 	link := server.says(linkPattern)
 	ada, other := newVisitor(t), newVisitor(t)
@@ -153,7 +152,7 @@ func TestConsoleSignsInWithALink(t *testing.T) {
 	other.get(link, http.StatusMisdirectedRequest, "--host")
 	ada.signIn(link)
 	ada.get("./", http.StatusOK, "My shop")
-	ada.get("checks?wait=yes", http.StatusOK, "version 4")
+	ada.get("checks?wait=yes", http.StatusOK, "the tables have version")
 	ada.get("message?id=bell", http.StatusOK, "--prefix yekbar_")
 	ada.submit(`value="replay"`, url.Values{"action": {"replay"}, "reason": {"repaired"}})
 	s.want(0, "ada", "audit")

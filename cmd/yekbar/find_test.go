@@ -59,9 +59,4 @@ func TestFind(t *testing.T) {
 	s.want(exitMissing, `a claim may exist in "bare". To search all claims there: yekbar find hidden --search-all`, "find", "hidden")
 	s.want(0, "'m-1800x hidden'  applied", "find", "hidden", "--search-all")
 	s.want(0, "m-1800x hidden", "claims", "show", "bare", "hidden")
-
-	if err := s.store.MigrateTo(t.Context(), 4); err != nil {
-		t.Fatal(err)
-	}
-	s.want(0, "keep no links and no history. To add them: yekbar migrate", "find", "536365")
 }

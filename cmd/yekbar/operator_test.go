@@ -352,12 +352,3 @@ func TestEveryCommandHasHelp(t *testing.T) {
 		}
 	}
 }
-
-func TestPrintedMigrationsNameTheCastOfOutboxOptions(t *testing.T) {
-	for from, warns := range map[string]bool{"0": false, "6": true, "8": false} {
-		r := call(t, nil, "migrate", "--database", "postgres://", "--print", "--from", from)
-		if r.status != 0 || strings.Contains(r.stderr, "$4::jsonb") != warns {
-			t.Errorf("from version %s: exit status %d, and %q", from, r.status, r.stderr)
-		}
-	}
-}

@@ -34,13 +34,16 @@ func newRestoredShop(t *testing.T) *shop {
 }
 
 func TestRecoverFromEachVersionOfTheTables(t *testing.T) {
-	for _, version := range []int{3, 4, 6} {
+	for _, version := range []int{3, 4, 6, 9, schema.Version - 1} {
 		s := newRestoredShop(t)
 		if err := s.store.MigrateTo(t.Context(), version); err != nil {
 			t.Fatal(err)
 		}
-		if version >= schema.MinVersion {
+		s.want(4, "use yekbar recover instead", "status")
+		if version >= pausableVersion {
 			s.want(0, "charge: would be paused", recoverWith("--dry-run")...)
+		} else {
+			s.want(4, "leave out --dry-run", recoverWith("--dry-run")...)
 		}
 		s.want(0, fmt.Sprint("migrated the tables from version ", version), recoverWith("--effect mail")...)
 		s.want(0, "a recovery is not finished", "status")
@@ -52,6 +55,21 @@ func TestRecoverFromEachVersionOfTheTables(t *testing.T) {
 			t.Errorf("version %d: %s", version, got)
 		}
 		s.want(0, "at any time before the restore", "effects", "show", "charge", "1")
+	}
+}
+
+// A worker starts as soon as the tables are current. A trigger fails the migration that would
+// allow that while an effect is not paused.
+func TestRecoverPausesBeforeAWorkerCanStart(t *testing.T) {
+	for _, version := range []int{3, 6, schema.Version - 1} {
+		s := newRestoredShop(t)
+		must.Succeed(t, s.store.MigrateTo(t.Context(), version))
+		s.exec(fmt.Sprintf(`CREATE TRIGGER worker_starts AFTER UPDATE ON yekbar_schema_version
+			WHEN NEW.version = %d AND EXISTS (SELECT 1 FROM yekbar_consumers WHERE consumer_name = 'charge' AND paused = 0)
+			BEGIN SELECT RAISE(ABORT, 'a worker could make a call now'); END`, schema.Version))
+
+		s.want(0, "charge: paused", recoverWith("")...)
+		must.Succeed(t, s.store.Check(t.Context()))
 	}
 }
 

@@ -8,7 +8,7 @@
 //
 // [SQL] and [Statements] return the migrations, for a migration tool of your own.
 // [CheckVersion] says whether this release can use the tables. [Names], [Dialect],
-// [Version], [MinVersion] and the constants with the tables' names belong to them.
+// [Version] and the constants with the tables' names belong to them.
 //
 //	up, err := schema.SQL(schema.PostgreSQL, schema.Names{}, 0, schema.Version)
 //

@@ -194,8 +194,8 @@ func TestCheckVersion(t *testing.T) {
 		advice    string // part of the error; "": the tables can be used
 	}{
 		{0, 0, "run yekbar migrate"},
-		{schema.MinVersion - 1, 1, "run yekbar migrate"},
-		{schema.MinVersion, 1, ""},
+		{schema.Version - 1, 1, "run yekbar migrate"},
+		{schema.Version, 1, ""},
 		{schema.Version, schema.Version, ""},
 		{schema.Version + 3, schema.Version, ""},
 		{schema.Version + 3, schema.Version + 1, "upgrade"},

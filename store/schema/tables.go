@@ -32,10 +32,10 @@ const (
 	OutboxRelays      = "outbox_relays"
 	OutboxLocks       = "outbox_locks" // only on MariaDB and MySQL
 	EffectCalls       = "effect_calls"
-	WorkerMinutes     = "worker_minutes"  // since version 5
-	MessageLinks      = "message_links"   // since version 5
-	EntityVersions    = "entity_versions" // since version 6
-	EffectRates       = "effect_rates"    // since version 6
+	WorkerMinutes     = "worker_minutes"
+	MessageLinks      = "message_links"
+	EntityVersions    = "entity_versions"
+	EffectRates       = "effect_rates"
 	SchemaVersion     = "schema_version"
 )
 
@@ -44,8 +44,8 @@ func Tables() []string {
 	return tables.Where(func(t tables.Table) bool { return !t.OnlyMariaDB })
 }
 
-// StoreTables returns the tables that a store must be able to write to. It works
-// without those of versions 5 and 6. The package sqlbroker writes to
+// StoreTables returns the tables that a store must be able to write to. Statistics, links,
+// entities and rate limits need further tables. The package sqlbroker writes to
 // QueueMessages, and only migrations write to Installation and SchemaVersion.
 func StoreTables() []string {
 	return tables.Where(func(t tables.Table) bool { return t.Required })

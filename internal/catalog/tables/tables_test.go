@@ -70,14 +70,9 @@ func TestVersionsAreThoseOfTheMigrations(t *testing.T) {
 		for version := 1; version <= schema.Version; version++ {
 			have := migrated(t, d, version)
 			for _, table := range tables.All() {
-				columns, exists := have[table.Name]
+				_, exists := have[table.Name]
 				if exists != (table.Since <= version && (!table.OnlyMariaDB || d == schema.MariaDB)) {
 					t.Errorf("%s, version %d: table %s exists: %v; correct its Since", d, version, table.Name, exists)
-				}
-				for _, c := range table.Content {
-					if exists := slices.Contains(columns, c.Name); exists != slices.Contains(table.ContentAt(version), c) {
-						t.Errorf("%s, version %d: column %s.%s exists: %v; correct its Since", d, version, table.Name, c.Name, exists)
-					}
 				}
 			}
 		}

@@ -91,14 +91,13 @@ type examination struct {
 	Patient
 	dbadmin.DB // zero for a store without SQL
 
-	can           *abilities.Set
-	ctx           context.Context
-	findings      Findings
-	tablesVersion int
-	damaged       bool          // tables has found that the tables differ from their version
-	effects       []string      // the names of all effects
-	running       []string      // the consumers and effects with a recent sign of life
-	pausedFor     time.Duration // of Broker.Consumer
+	can       *abilities.Set
+	ctx       context.Context
+	findings  Findings
+	damaged   bool          // tables has found that the tables differ from their version
+	effects   []string      // the names of all effects
+	running   []string      // the consumers and effects with a recent sign of life
+	pausedFor time.Duration // of Broker.Consumer
 }
 
 func (e *examination) add(check string, level Level, mend, format string, args ...any) {

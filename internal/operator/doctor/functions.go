@@ -17,8 +17,7 @@ func (e *examination) functions() {
 	if e.Dialect != schema.PostgreSQL {
 		return
 	}
-	version := min(e.tablesVersion, schema.Version)
-	migrations, err := schema.SQL(e.Dialect, schema.Names{}, 0, version)
+	migrations, err := schema.SQL(e.Dialect, schema.Names{}, 0, schema.Version)
 	if err != nil {
 		e.failed("functions", err)
 		return
@@ -43,7 +42,7 @@ func (e *examination) functions() {
 	}
 	if len(missing) > 0 {
 		// The whole output would fail, because the tables exist.
-		mend := fmt.Sprintf("execute only the statements that create, replace or grant these functions, from the output of yekbar migrate --print --to %d", version)
+		mend := fmt.Sprintf("execute only the statements that create, replace or grant these functions, from the output of yekbar migrate --print --to %d", schema.Version)
 		e.add("functions", Warning, mend, "functions for callers from SQL are missing: %s", strings.Join(missing, ", "))
 	}
 }

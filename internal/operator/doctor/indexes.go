@@ -15,7 +15,7 @@ func (e *examination) indexes() {
 		return
 	}
 	before := len(e.findings)
-	migrations, err := schema.Statements(e.Dialect, e.Names, 0, min(e.tablesVersion, schema.Version))
+	migrations, err := schema.Statements(e.Dialect, e.Names, 0, schema.Version)
 	if err != nil {
 		e.failed("indexes", err)
 		return

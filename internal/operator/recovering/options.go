@@ -29,7 +29,7 @@ type Options struct {
 	// WorkersStopped, ApplyAgain and Watching are those of RewindOptions.
 	WorkersStopped, ApplyAgain bool
 	Watching                   func(age, limit time.Duration) error
-	// Migrate updates the tables, after all checks have passed. It may be nil.
+	// Migrate updates the tables, once the effects are paused. It may be nil.
 	Migrate func(context.Context) error
 
 	// These are for PlanFinish.

@@ -177,13 +177,14 @@ func TestSQLIsInstalledAgainAndMigratedDown(t *testing.T) {
 		w.exec("CREATE TABLE a (n INT PRIMARY KEY)")
 		w.exec("ALTER TABLE a RENAME TO b") // SQLite checks all triggers
 
-		w.ok(w.store.MigrateTo(ctx, schema.MinVersion))
-		if err := w.store.InstallOutboxSQL(ctx); d.Dialect == sqlstore.MariaDB {
-			w.ok(err)
+		if d.Dialect == sqlstore.MariaDB {
 			if mode := w.last("@@sql_mode"); !strings.Contains(mode, "ANSI") {
 				t.Errorf("the pool's session now has the sql_mode %s", mode)
 			}
-		} else if !errors.Is(err, yekbar.ErrNotMigrated) {
+		}
+
+		w.ok(w.store.MigrateTo(ctx, schema.Version-1))
+		if err := w.store.InstallOutboxSQL(ctx); !errors.Is(err, yekbar.ErrNotMigrated) {
 			t.Errorf("on old tables: got %v, want ErrNotMigrated", err)
 		}
 		w.ok(w.store.MigrateTo(ctx, 0))

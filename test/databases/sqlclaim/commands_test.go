@@ -131,8 +131,9 @@ func TestPruneAndDoctorNeedNoWorker(t *testing.T) {
 func TestVersion8KeepsTheClaims(t *testing.T) {
 	prove(t, func(s *site) {
 		s.wantClaim(order, fresh)
-		must.Succeed(s, s.store.MigrateTo(s.ctx, 8), s.store.Check(s.ctx))
+		must.Succeed(s, s.store.MigrateTo(s.ctx, 8))
 		s.want("functions", s.ask(s.pool, "count(*) FROM pg_proc WHERE proname LIKE 'claim%'"), "0")
+		must.Succeed(s, s.store.Migrate(s.ctx))
 		s.want("alarms", s.findings(doctor.Warning)+s.findings(doctor.Problem), "")
 		s.want("Go", s.process(s.consumer(name, yekbar.Config{}), yekbar.Message{ID: "a", Payload: []byte("x")}), duplicate)
 	})

@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"log/slog"
 	"strings"
 	"testing"
 
@@ -63,16 +62,5 @@ func TestOptionsWithoutACastCostNoAttempt(t *testing.T) {
 
 		text = strings.Replace(text, "$4", "$4::jsonb", 1)
 		s.want(way+" with the cure", must.Get(consumer.Process(s.ctx, &yekbar.Message{ID: way})).Outcome, yekbar.Applied)
-	}
-}
-
-func TestMigrateNamesTheCast(t *testing.T) { // it replaces the default logger, so it is not parallel
-	s := newSite(t, servers.PostgreSQL(t))
-	defer slog.SetDefault(slog.Default())
-	for from, warns := range map[int]bool{5: false, 6: true, 7: true, 8: false} {
-		var log strings.Builder
-		slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
-		must.Succeed(t, s.store.MigrateTo(s.ctx, from), s.store.Migrate(s.ctx))
-		s.want(fmt.Sprint("a warning from version ", from), strings.Contains(log.String(), "$4::jsonb"), warns)
 	}
 }

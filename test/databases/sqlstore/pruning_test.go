@@ -81,29 +81,6 @@ func TestPruningRestsInAllProcesses(t *testing.T) {
 	})
 }
 
-func TestPruningRestsOnOlderTables(t *testing.T) {
-	t.Parallel()
-	drivers.Each(t, func(t *testing.T, d drivers.Driver) {
-		o := newOperatorTest(t, d)
-		if err := o.MigrateTo(t.Context(), schema.MinVersion); err != nil {
-			t.Fatal(err)
-		}
-		o.aged()
-		o.applied("c", "m-1", "m-2", "m-3")
-		o.prune(2, 2, true)
-		o.wantRest("during the pass", longRetention, false)
-		o.prune(2, 1, false)
-		o.wantRest("after the pass", longRetention, true)
-		o.replica().wantRest("after a restart", longRetention, false)
-
-		if err := o.replica().Migrate(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		o.prune(2, 0, false)
-		o.replica().wantRest("after a migration, a pass and a restart", longRetention, true)
-	})
-}
-
 // Each consumer gets its own watermark from a shared transaction, also beside a locked row.
 func TestWatermarksMoveTogether(t *testing.T) {
 	t.Parallel()

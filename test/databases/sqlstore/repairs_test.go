@@ -16,7 +16,6 @@ import (
 	"github.com/yekbar-go/yekbar/console"
 	"github.com/yekbar-go/yekbar/internal/operator/dbadmin"
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
-	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -150,28 +149,23 @@ func TestChecksLeaveNoErrorInTheServersLog(t *testing.T) {
 		wantQuiet(c[1])
 	}
 
-	for version := schema.Version; version >= schema.MinVersion; version-- {
-		if err := s.Store.(*sqlstore.Store).MigrateTo(s.ctx, version); err != nil {
-			t.Fatal(err)
-		}
-		clerk = sqlstore.New(db, d.Dialect, sqlstore.Config{})
-		h, err := console.New(clerk, console.Config{
-			User:   func(*http.Request) (console.User, bool) { return console.User{Name: "ada", View: true}, true },
-			Logger: slog.New(slog.DiscardHandler), ReadTimeout: time.Minute,
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		// Without wait, slow checks would still run while the next migration removes their tables.
-		for _, page := range []string{"checks?wait=yes", "", "outbox", "effects", "audit", "failures", "message?id=a"} {
-			w := httptest.NewRecorder()
-			h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/"+page, nil))
-			if w.Code != http.StatusOK {
-				t.Errorf("version %d, page %q: status %d", version, page, w.Code)
-			}
-		}
-		admin, _ := dbadmin.Of(clerk)
-		admin.HasEntities(s.ctx, "test")
-		wantQuiet("the console's pages")
+	clerk = sqlstore.New(db, d.Dialect, sqlstore.Config{})
+	h, err := console.New(clerk, console.Config{
+		User:   func(*http.Request) (console.User, bool) { return console.User{Name: "ada", View: true}, true },
+		Logger: slog.New(slog.DiscardHandler), ReadTimeout: time.Minute,
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
+	// Without wait, slow checks would still run when the server's log is read.
+	for _, page := range []string{"checks?wait=yes", "", "outbox", "effects", "audit", "failures", "message?id=a"} {
+		w := httptest.NewRecorder()
+		h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/"+page, nil))
+		if w.Code != http.StatusOK {
+			t.Errorf("page %q: status %d", page, w.Code)
+		}
+	}
+	admin, _ := dbadmin.Of(clerk)
+	admin.HasEntities(s.ctx, "test")
+	wantQuiet("the console's pages")
 }

@@ -13,17 +13,8 @@ import (
 
 func TestAdviceAboutTheVersion(t *testing.T) {
 	followAll(t, []advice{
-		{name: "too old", on: everywhere, cause: migrateTo(3), refusal: "needs 4 or later: run yekbar migrate", doctor: "run yekbar migrate", follow: migrate},
-		{name: "old", on: everywhere, cause: migrateTo(6), doctor: "run yekbar migrate; workers may keep running", follow: migrate},
-		{name: "old functions", on: onPostgreSQL, cause: migrateTo(7), doctor: "outbox_add takes only jsonb", follow: migrate},
-		{
-			name: "too old for links", on: onServers,
-			cause: func(s *site) {
-				migrateTo(4)(s)
-				s.links = true
-			},
-			refusal: "Config.Links", follow: migrate,
-		},
+		{name: "much older", on: everywhere, cause: migrateTo(3), refusal: "too old: run yekbar migrate", doctor: "run yekbar migrate", follow: migrate},
+		{name: "one version older", on: everywhere, cause: migrateTo(schema.Version - 1), refusal: "too old: run yekbar migrate", doctor: "run yekbar migrate", follow: migrate},
 		{
 			name: "another schema or prefix", on: everywhere,
 			cause:   func(s *site) { s.names = schema.Names{Schema: "other", Prefix: "other_"} },

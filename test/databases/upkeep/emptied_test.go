@@ -28,7 +28,7 @@ func TestAdviceForEmptyTablesOfEachVersion(t *testing.T) {
 	for version := 1; version <= schema.Version; version++ {
 		t.Run(strconv.Itoa(version), func(t *testing.T) {
 			kinds := everywhere
-			if version != schema.MinVersion && version != schema.Version {
+			if version != 4 && version != schema.Version {
 				servers.Long(t)
 				kinds = []string{"modernc", "pgxstore", "mysql"} // the versions differ by dialect only
 			}

@@ -72,14 +72,12 @@ func TestResetRepairsTheTables(t *testing.T) {
 	})
 }
 
-func TestResetKeepsAnOlderVersion(t *testing.T) {
+func TestResetMigratesOlderTables(t *testing.T) {
 	each(t, everywhere, func(s *site) {
 		st := s.open()
-		must.Succeed(s, st.MigrateTo(s.Context(), schema.MinVersion))
+		must.Succeed(s, st.MigrateTo(s.Context(), 4))
 		yekbartest.Reset(s, st)
-		if have, _, err := st.SchemaVersion(s.Context()); have != schema.MinVersion || err != nil {
-			s.Errorf("the version is %d, %v", have, err)
-		}
+		must.Succeed(s, st.Check(s.Context()))
 	})
 }
 

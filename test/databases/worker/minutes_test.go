@@ -65,45 +65,6 @@ func operatorOf(t testing.TB, s *sqlstore.Store) *operate.Operator {
 	return o
 }
 
-// A worker with one connection starts on tables of version 4. It writes its figures after the
-// migration, without a restart.
-func TestFiguresBeginWithTheMigration(t *testing.T) {
-	servers.Long(t)
-	t.Parallel()
-	drivers.EachWithMySQL(t, func(t *testing.T, d drivers.Driver) {
-		dsn := d.DSN(t)
-		admin, db := sqlstore.New(d.Open(t, dsn, true), d.Dialect, sqlstore.Config{}), d.Open(t, dsn, true)
-		db.SetMaxOpenConns(1)
-		if err := admin.MigrateTo(t.Context(), 4); err != nil {
-			t.Fatal(err)
-		}
-		w, _ := runWorker(t, sqlstore.New(db, d.Dialect, sqlstore.Config{}), "stock", sourceOf(t, 20), worker.Config{Concurrency: 1, Release: "v1"})
-		poll := func(what string, done func() bool) {
-			for tick, end := time.Tick(100*time.Millisecond), time.Now().Add(6*minutes.Every); !done(); <-tick {
-				if time.Now().After(end) {
-					t.Fatalf("waited in vain for %s", what)
-				}
-			}
-		}
-		poll("the messages", func() bool { return w.Stats().Applied == 20 })
-		o := operatorOf(t, admin)
-		if _, err := o.Activity(t.Context(), time.Hour); !errors.Is(err, yekbar.ErrNotMigrated) {
-			t.Errorf("Activity returned %v, want ErrNotMigrated", err)
-		}
-		if err := admin.Migrate(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		poll("the worker's row", func() bool {
-			a, err := o.Activity(t.Context(), time.Hour)
-			if err != nil {
-				t.Fatal(err)
-			}
-			s := a.Consumers["stock"]
-			return s != nil && s.Running == 1 && s.Workers[0].Release == "v1" && s.HasLag
-		})
-	})
-}
-
 // While somebody has locked worker_minutes, a write gives the only connection back by itself.
 func TestALockedTableOfMinutesKeepsNoConnection(t *testing.T) {
 	servers.Long(t)

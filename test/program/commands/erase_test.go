@@ -18,7 +18,6 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
-	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
 func erasingServers() []databaseServer {
@@ -31,17 +30,12 @@ func erasingServers() []databaseServer {
 func TestEraseLeavesTheAddressInNoColumn(t *testing.T) {
 	t.Parallel()
 	for _, server := range erasingServers() {
-		for _, version := range []int{schema.Version, 4} {
-			t.Run(fmt.Sprint(server.name, "/", version), func(t *testing.T) {
-				t.Parallel()
-				if version == 4 && server.name != "SQLite" {
-					servers.Long(t)
-				}
-				c := customers{server.install(t), schema.Dialect(server.dialect.String()), version}
-				c.ok(nil, c.store.MigrateTo(t.Context(), version))
-				c.eraseOne()
-			})
-		}
+		t.Run(server.name, func(t *testing.T) {
+			t.Parallel()
+			c := customers{server.install(t), schema.Dialect(server.dialect.String())}
+			c.ok(nil, c.store.Migrate(t.Context()))
+			c.eraseOne()
+		})
 	}
 }
 
@@ -49,7 +43,6 @@ func TestEraseLeavesTheAddressInNoColumn(t *testing.T) {
 type customers struct {
 	*installation
 	dialect schema.Dialect
-	version int
 }
 
 func (c customers) eraseOne() {
@@ -118,7 +111,7 @@ func (c customers) wantAllContent(filled []string) {
 	c.t.Helper()
 	declared := map[string]bool{}
 	for _, table := range tables.All() {
-		for _, column := range table.ContentAt(c.version) {
+		for _, column := range table.Content {
 			name := table.Name + "." + column.Name
 			declared[name] = true
 			if !slices.Contains(filled, name) {
@@ -196,7 +189,7 @@ var encodedText = regexp.MustCompile(`base64:[A-Za-z0-9+/=]+`)
 
 // search returns table and column of each value that has the address, sorted.
 func (c customers) search(address string) (found []string) {
-	for _, table := range tables.Where(func(t tables.Table) bool { return t.Since <= c.version && !t.OnlyMariaDB }) {
+	for _, table := range tables.Where(func(t tables.Table) bool { return !t.OnlyMariaDB }) {
 		found = append(found, c.searchTable(table, address)...)
 	}
 	slices.Sort(found)

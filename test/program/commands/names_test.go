@@ -19,7 +19,7 @@ func TestCommandsTakeEveryNameOfAMessage(t *testing.T) {
 	for _, server := range erasingServers() {
 		t.Run(server.name, func(t *testing.T) {
 			t.Parallel()
-			c := customers{server.install(t), schema.Dialect(server.dialect.String()), schema.Version}
+			c := customers{server.install(t), schema.Dialect(server.dialect.String())}
 			c.ok(nil, c.store.Migrate(t.Context()))
 			c.useNames()
 		})

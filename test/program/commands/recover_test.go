@@ -121,11 +121,13 @@ func (s *till) loseAndRecover(args []string) {
 	ctx := s.t.Context()
 	source, err := s.broker.open(ctx) // creates the subscription
 	must.Succeed(s.t, err)
-	must.Succeed(s.t, source.Close(ctx), s.store.MigrateTo(ctx, 6))
+	must.Succeed(s.t, source.Close(ctx))
 	stop := s.start()
 	s.order()
 	stop() // saves the positions
+	must.Succeed(s.t, s.store.MigrateTo(ctx, 6))
 	backup := servers.Dump(s.t, s.url)
+	must.Succeed(s.t, s.store.Migrate(ctx))
 	stop = s.start()
 	s.order()
 	stop()

@@ -12,7 +12,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
-	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 )
 
@@ -31,28 +30,11 @@ func (s *site) wantWhole(page answer, statuses ...int) {
 	}
 }
 
-func TestPagesOnVersion4NameTheMigration(t *testing.T) {
-	t.Parallel()
-	onDatabases(t, func(t *testing.T, d drivers.Driver) {
-		s := newSite(t, d, 4)
-		for _, address := range mainPages {
-			s.wantWhole(s.get(address), http.StatusOK)
-		}
-		for _, address := range []string{"./", "./consumer?name=inventory", "./failures", "./message?id=half", "./replay?batch=b1", "./audit?batch=b1"} {
-			page := s.get(address)
-			s.wantWhole(page, http.StatusOK, http.StatusNotImplemented)
-			if !slices.Contains(printedCommands(page), "yekbar migrate") {
-				t.Errorf("%s doesn't name yekbar migrate: %s", address, page.text())
-			}
-		}
-	})
-}
-
 func TestOddBytesAreNoOutage(t *testing.T) {
 	t.Parallel()
 	const odd = "a\x00\x1b\xff\u202e"
 	onDatabases(t, func(t *testing.T, d drivers.Driver) {
-		s := newSite(t, d, schema.Version)
+		s := newSite(t, d)
 		const id = "a\x1b\u202e" // no message can have an ID with NUL or invalid UTF-8
 		s.hold("inventory", id, yekbar.ReasonCrash, odd)
 		s.undeliverable(odd, yekbar.Message{ID: "odd", Topic: "mail", OrderingKey: id})
@@ -78,7 +60,7 @@ func TestOddBytesAreNoOutage(t *testing.T) {
 func TestTheConsoleNeedsOneConnectionAndTakesTwo(t *testing.T) {
 	t.Parallel()
 	onDatabases(t, func(t *testing.T, d drivers.Driver) {
-		s := newSite(t, d, schema.Version)
+		s := newSite(t, d)
 		s.db.SetMaxOpenConns(1)
 		for _, address := range mainPages {
 			s.wantWhole(s.get(address), http.StatusOK)
@@ -102,7 +84,7 @@ func TestAnOutageShowsNoZero(t *testing.T) {
 	t.Parallel()
 	allIsWell := regexp.MustCompile(`>0<|Nothing needs|No message|No effect|No entries|No consumer`)
 	drivers.These(t, []string{"pgx", "mysql", "MySQL"}, func(t *testing.T, d drivers.Driver) {
-		s := newSite(t, d, schema.Version)
+		s := newSite(t, d)
 		p := proxy.Start(t, s.url)
 		s.serve(s.connect(p.URL()))
 		s.wantWhole(s.get("./audit?id=half"), http.StatusOK) // the next pages share its summary, and fail in their own reads

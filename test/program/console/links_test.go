@@ -131,13 +131,6 @@ func TestCheckSaysWhatLinksLack(t *testing.T) {
 		ctx, dsn := t.Context(), d.DSN(t)
 		db := d.Open(t, dsn, true)
 		off, on := sqlstore.New(db, d.Dialect, sqlstore.Config{}), sqlstore.New(db, d.Dialect, sqlstore.Config{Links: true})
-		linksMust(t, off.MigrateTo(ctx, 4))
-		_, err := newLinkSender[*sql.Tx](t, on).Process(ctx, &yekbar.Message{ID: "1", Type: "add"})
-		if !errors.Is(err, yekbar.ErrNotMigrated) || !strings.Contains(err.Error(), "Config.Links") || yekbar.CountsAsAttempt(err) {
-			t.Errorf("with links on version 4, a message fails with %v", err)
-		}
-		_, err = newLinkSender[*sql.Tx](t, off).Process(ctx, &yekbar.Message{ID: "1", Type: "add"})
-		linksMust(t, err)
 		linksMust(t, off.Migrate(ctx))
 		linksMust(t, on.Check(ctx))
 		if d.Dialect == sqlstore.SQLite {
@@ -168,7 +161,7 @@ func TestCheckSaysWhatLinksLack(t *testing.T) {
 		clerk := d.Open(t, dsn, true)
 		linksMust(t, sqlstore.New(clerk, d.Dialect, sqlstore.Config{}).Check(ctx))
 		on = sqlstore.New(clerk, d.Dialect, sqlstore.Config{Links: true})
-		err = on.Check(ctx)
+		err := on.Check(ctx)
 		if !errors.Is(err, yekbar.ErrEnvironment) || !strings.Contains(err.Error(), "GRANT") {
 			t.Fatalf("without the right to write links, Check returned %v", err)
 		}

@@ -32,7 +32,6 @@ type twinAction struct {
 	// prints, and * stands for any text. {cause} is the cause, and standard input has sameInput.
 	command string
 	plan    func(*operate.Operator, operate.Choice) (*operate.Plan[operate.Changes], error) // for memstore
-	needs5  bool                                                                            // it needs version 5
 }
 
 const sameInput = `{"units": 12345678901234567890}`
@@ -58,34 +57,34 @@ func twinActions(t *testing.T) []twinAction {
 	restore := func(o op, c choice) (plan, error) { return o.PlanRestore(ctx, c, "") }
 	due := func(o op, c choice) (plan, error) { return o.PlanDue(ctx, c) }
 	return []twinAction{
-		{held + "bad-0", "replay", nil, "dead replay inventory bad-0", replay(0, operate.ReplayOptions{}), false},
-		{held + "half", "replay", []string{"even-if-applied", "on"}, "dead replay inventory half --even-if-applied", replay(0, operate.ReplayOptions{EvenIfApplied: true}), false},
+		{held + "bad-0", "replay", nil, "dead replay inventory bad-0", replay(0, operate.ReplayOptions{})},
+		{held + "half", "replay", []string{"even-if-applied", "on"}, "dead replay inventory half --even-if-applied", replay(0, operate.ReplayOptions{EvenIfApplied: true})},
 		{held + "bad-1", "correct", []string{"payload", sameInput}, "dead replay inventory bad-1 --payload -",
-			replay(0, operate.ReplayOptions{Correction: &operate.Correction{File: []byte(sameInput)}}), false},
-		{held + "bad-2", "discard", nil, "dead discard inventory bad-2", discard, false},
-		{held + "bad-2", "restore", nil, "dead restore *", restore, false},
-		{"dead: no article … in the archive", "discard", nil, "dead discard inventory --all --held-as attempts --cause {cause}", discard, false},
-		{"discarded: no article … in the archive", "restore", nil, "dead restore inventory old-0 old-1 old-2", restore, false},
-		{held + "late-0", "due", nil, "parked now inventory late-0", due, false},
-		{"parked: the price service is away", "due", nil, "parked now *", due, false},
-		{"dead: no article …", "replay", nil, "dead replay * --limit 10 *", replay(10, operate.ReplayOptions{Pace: 20}), true},
-		{"dead: no article …", "replay", nil, "dead replay * --all --pace 20 *", replay(0, operate.ReplayOptions{Pace: 20}), true},
-		{"replay", "stop", nil, "dead stop *", func(o op, c choice) (plan, error) { return o.PlanStop(ctx, c.Cause) }, true},
-		{"dead: no article … in the archive", "replay", []string{"pace", "0"}, "dead replay inventory --all --held-as attempts --cause {cause}", replay(0, operate.ReplayOptions{}), false},
-		{"consumer?name=inventory", "pause", nil, "pause *", nil, false},
-		{"consumer?name=inventory", "resume", nil, "resume *", nil, false},
+			replay(0, operate.ReplayOptions{Correction: &operate.Correction{File: []byte(sameInput)}})},
+		{held + "bad-2", "discard", nil, "dead discard inventory bad-2", discard},
+		{held + "bad-2", "restore", nil, "dead restore *", restore},
+		{"dead: no article … in the archive", "discard", nil, "dead discard inventory --all --held-as attempts --cause {cause}", discard},
+		{"discarded: no article … in the archive", "restore", nil, "dead restore inventory old-0 old-1 old-2", restore},
+		{held + "late-0", "due", nil, "parked now inventory late-0", due},
+		{"parked: the price service is away", "due", nil, "parked now *", due},
+		{"dead: no article …", "replay", nil, "dead replay * --limit 10 *", replay(10, operate.ReplayOptions{Pace: 20})},
+		{"dead: no article …", "replay", nil, "dead replay * --all --pace 20 *", replay(0, operate.ReplayOptions{Pace: 20})},
+		{"replay", "stop", nil, "dead stop *", func(o op, c choice) (plan, error) { return o.PlanStop(ctx, c.Cause) }},
+		{"dead: no article … in the archive", "replay", []string{"pace", "0"}, "dead replay inventory --all --held-as attempts --cause {cause}", replay(0, operate.ReplayOptions{})},
+		{"consumer?name=inventory", "pause", nil, "pause *", nil},
+		{"consumer?name=inventory", "resume", nil, "resume *", nil},
 		{call + "call-0", "done", []string{"answer", sameInput}, "effects resolve charge call-0 --done --answer -",
-			func(o op, c choice) (plan, error) { return o.PlanDone(ctx, c, []byte(sameInput)) }, false},
-		{call + "call-1", "again", nil, "effects resolve charge call-1 --again", again(false), false},
-		{call + "call-2", "again", []string{"new-key", "on"}, "effects resolve charge call-2 --again --new-key", again(true), false},
-		{call + "call-3", "drop", nil, "effects resolve charge call-3 --drop", func(o op, c choice) (plan, error) { return o.PlanDrop(ctx, c) }, false},
-		{"message?position=1&id=out-1", "retry", nil, "outbox retry 1", retry(operate.OutboxChoice{Positions: []int64{1}}), false},
+			func(o op, c choice) (plan, error) { return o.PlanDone(ctx, c, []byte(sameInput)) }},
+		{call + "call-1", "again", nil, "effects resolve charge call-1 --again", again(false)},
+		{call + "call-2", "again", []string{"new-key", "on"}, "effects resolve charge call-2 --again --new-key", again(true)},
+		{call + "call-3", "drop", nil, "effects resolve charge call-3 --drop", func(o op, c choice) (plan, error) { return o.PlanDrop(ctx, c) }},
+		{"message?position=1&id=out-1", "retry", nil, "outbox retry 1", retry(operate.OutboxChoice{Positions: []int64{1}})},
 		{"message?position=2&id=out-2", "discard", nil, "outbox discard 2",
 			func(o op, _ choice) (plan, error) {
 				return o.PlanOutboxDiscard(ctx, operate.OutboxChoice{Positions: []int64{2}})
-			}, false},
-		{"message?id=out-2", "restore", nil, "outbox restore *", func(o op, c choice) (plan, error) { return o.PlanOutboxRestore(ctx, c, "") }, true},
-		{"outbox?topic=mail", "retry", nil, "outbox retry *", retry(operate.OutboxChoice{All: true, Topic: "mail"}), false},
+			}},
+		{"message?id=out-2", "restore", nil, "outbox restore *", func(o op, c choice) (plan, error) { return o.PlanOutboxRestore(ctx, c, "") }},
+		{"outbox?topic=mail", "retry", nil, "outbox retry *", retry(operate.OutboxChoice{All: true, Topic: "mail"})},
 	}
 }
 
@@ -95,20 +94,14 @@ func TestEachActionLeavesTheRowsOfItsCommand(t *testing.T) {
 	t.Run("pgxstore", func(t *testing.T) {
 		t.Parallel()
 		d := drivers.Named(t, "pgx")
-		actOnBoth(newSite(t, d, schema.Version).withPgxstore(), newSite(t, d, schema.Version))
+		actOnBoth(newSite(t, d).withPgxstore(), newSite(t, d))
 	})
 	onDatabases(t, func(t *testing.T, d drivers.Driver) {
 		if d.URL != nil {
 			servers.Long(t)
 		}
-		actOnBoth(newSite(t, d, schema.Version), newSite(t, d, schema.Version))
+		actOnBoth(newSite(t, d), newSite(t, d))
 	})
-}
-
-func TestActionsWorkOnVersion4(t *testing.T) {
-	servers.Long(t)
-	t.Parallel()
-	onDatabases(t, func(t *testing.T, d drivers.Driver) { actOnBoth(newSite(t, d, 4), newSite(t, d, 4)) })
 }
 
 // Wrong twins: the form has another value than the command.
@@ -119,7 +112,7 @@ func TestTheComparisonFindsDifferences(t *testing.T) {
 		{page: "message?consumer=charge&id=call-0", action: "done", fields: []string{"answer", "{}"}, command: "effects resolve charge call-0 --done --answer -"},
 	} {
 		d := drivers.Named(t, "modernc")
-		a, b := newSite(t, d, schema.Version), newSite(t, d, schema.Version)
+		a, b := newSite(t, d), newSite(t, d)
 		a.actInConsole(wrong)
 		b.actByCommand(wrong)
 		if differentRows(a.rows(), b.rows()) == "" {
@@ -131,9 +124,6 @@ func TestTheComparisonFindsDifferences(t *testing.T) {
 func actOnBoth(a, b *site) {
 	before := a.rows()
 	for _, act := range twinActions(a.T) {
-		if act.needs5 && a.version < 5 {
-			continue
-		}
 		a.actInConsole(act)
 		b.actByCommand(act)
 		after := a.rows()
@@ -230,7 +220,7 @@ func (s *site) paste(line string, statuses ...int) {
 
 func TestTheProgramAcceptsEachPrintedCommand(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, drivers.Named(t, "modernc"), schema.Version)
+	s := newSite(t, drivers.Named(t, "modernc"))
 	for _, act := range twinActions(t) {
 		if act.action == "discard" || strings.Contains(act.command, "--limit") {
 			s.actInConsole(act)
@@ -283,9 +273,7 @@ func (s *site) rows() (all []string) {
 		}
 	} else {
 		for _, table := range schema.Tables() {
-			if s.version >= 5 || !slices.Contains([]string{schema.WorkerMinutes, schema.MessageLinks, schema.EntityVersions, schema.EffectRates}, table) {
-				s.eachRow(table, add)
-			}
+			s.eachRow(table, add)
 		}
 	}
 	slices.Sort(all)

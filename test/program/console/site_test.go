@@ -20,7 +20,6 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
-	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 )
@@ -37,7 +36,6 @@ type site struct {
 	}
 	add     func(*yekbar.Message) error // to the outbox
 	handler http.Handler
-	version int // of the tables
 
 	// These are zero for memstore.
 	url    string // for the program
@@ -50,14 +48,14 @@ func onDatabases(t *testing.T, run func(*testing.T, drivers.Driver)) {
 	drivers.These(t, []string{"modernc", "pgx", "mysql", "MySQL"}, run)
 }
 
-// newSite returns a site with new tables of a version.
-func newSite(t *testing.T, d drivers.Driver, version int) *site {
-	s := &site{T: t, version: version, driver: d, url: "sqlite:" + filepath.Join(t.TempDir(), "shop.db")}
+// newSite returns a site with new tables.
+func newSite(t *testing.T, d drivers.Driver) *site {
+	s := &site{T: t, driver: d, url: "sqlite:" + filepath.Join(t.TempDir(), "shop.db")}
 	if d.URL != nil {
 		s.url = d.URL(t)
 	}
 	store := s.connect(s.url)
-	must.Succeed(s, store.MigrateTo(t.Context(), version))
+	must.Succeed(s, store.Migrate(t.Context()))
 	s.store, s.add = store, outboxAdder[*sql.Tx](s, store)
 	s.seed()
 	s.serve(store)
@@ -66,7 +64,7 @@ func newSite(t *testing.T, d drivers.Driver, version int) *site {
 
 func newMemorySite(t *testing.T) *site {
 	store := memstore.New()
-	s := &site{T: t, store: store, version: schema.Version}
+	s := &site{T: t, store: store}
 	s.add = outboxAdder[*memstore.Tx](s, store)
 	s.seed()
 	s.serve(store)

@@ -3,6 +3,7 @@ package terminal
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -68,14 +69,14 @@ func TestStatusNamesTheSlowTenantsOfRunningWorkers(t *testing.T) {
 	}
 }
 
-type version4 struct{ *memstore.Store }
+type withoutRights struct{ *memstore.Store }
 
-func (version4) MinuteClock(context.Context) (time.Time, error) {
-	return time.Time{}, yekbar.ErrNotMigrated
+func (withoutRights) MinuteClock(context.Context) (time.Time, error) {
+	return time.Time{}, errors.New("permission denied")
 }
 
-func TestStatusWorksBeforeTheMigration(t *testing.T) {
+func TestStatusWorksWithoutTheRightToReadFigures(t *testing.T) {
 	b := newBench(t)
-	b.operate(version4{b.store})
-	b.want(b.status(""), "WORKER SEEN  CONSUMER", "run yekbar migrate")
+	b.operate(withoutRights{b.store})
+	b.want(b.status(""), "WORKER SEEN  CONSUMER", "permission denied")
 }

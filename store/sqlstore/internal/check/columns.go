@@ -18,8 +18,8 @@ import (
 // Columns reports each table and column that a migration made and that is
 // missing. The tables' version doesn't show that. complete is false if
 // something is missing.
-func (c *Checker) Columns(version int) (complete bool, err error) {
-	want, err := schema.ColumnsAt(c.sql.Kind, version)
+func (c *Checker) Columns() (complete bool, err error) {
+	want, err := schema.ColumnsAt(c.sql.Kind, schema.Version)
 	if err != nil {
 		return false, err
 	}
@@ -33,7 +33,7 @@ func (c *Checker) Columns(version int) (complete bool, err error) {
 		if there {
 			err = c.missingColumns(table, want[table], columns)
 		} else {
-			err = c.missingTable(table, version)
+			err = c.missingTable(table)
 		}
 		if err != nil {
 			return false, err
@@ -62,7 +62,7 @@ func (c *Checker) hiddenTables() error {
 // because this user has no rights to it. Migrate can't repair that: it decides
 // by the version, and must not put an empty table in the place of one that had
 // claims.
-func (c *Checker) missingTable(table string, version int) error {
+func (c *Checker) missingTable(table string) error {
 	name := c.sql.Table(table)
 	if c.sql.Kind == schema.MariaDB {
 		_, err := c.list(query.Clauses("SELECT 1", "FROM "+name, "LIMIT 0"))
@@ -76,7 +76,7 @@ func (c *Checker) missingTable(table string, version int) error {
 			return c.failed("table "+name, err)
 		}
 	}
-	create, err := c.sql.Names.MakeTableAt(c.sql.Kind, table, version)
+	create, err := c.sql.Names.MakeTableAt(c.sql.Kind, table, schema.Version)
 	if err != nil {
 		return err
 	}
