@@ -21,6 +21,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/release"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -49,7 +50,7 @@ func TestRecoverIsKilledAtEachCommit(t *testing.T) {
 			o := c.server.install(t)
 			s := &till{installation: o, server: c.server, broker: rewindables[c.broker].setUp(t, o), calls: filepath.Join(t.TempDir(), "calls")}
 			if s.binary = servers.Build(t, tillFolder); c.release {
-				s.buildFrom("c8e3f5d")
+				s.buildFrom(release.Commit)
 			}
 			args := []string{"recover", "--broker", s.broker.url, "--by", "ada", "--reason", "restore", "--workers-stopped", "--wait", "1m"}
 			if c.sameKeys { // longer ago than the effect's Repeat

@@ -8,7 +8,7 @@ import (
 )
 
 // leastPassed is the number of the examples' tests that must run.
-const leastPassed = 20
+const leastPassed = 22
 
 func TestMain(m *testing.M) { os.Exit(servers.Main(m)) }
 
