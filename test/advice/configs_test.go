@@ -41,6 +41,7 @@ func TestAdviceAboutConfigs(t *testing.T) {
 		{"lower Concurrency", worker.Config{Prefetch: 4}, worker.Config{Prefetch: 4, Concurrency: 4}},
 		{"lower Batch", worker.Config{Prefetch: 20, Batch: 50}, worker.Config{Prefetch: 20, Batch: 20}},
 		{"only ByKey has ordering keys to block", worker.Config{DeadKeys: worker.HoldKey}, worker.Config{DeadKeys: worker.HoldKey, Order: worker.ByKey}},
+		{"move the number to Config.MaxAttempts", worker.Config{Backoff: yekbar.Backoff{Tries: 3}}, worker.Config{MaxAttempts: 3}},
 		{"write down the reason", worker.Config{AllowShortRetention: " "}, worker.Config{AllowShortRetention: "nobody replays"}},
 
 		{"from one a day", effectConfig{Rate: 1e-9}, effectConfig{Rate: 1.0 / (24 * 60 * 60)}},
@@ -51,6 +52,7 @@ func TestAdviceAboutConfigs(t *testing.T) {
 		{"in the consumer that plans", effectConfig{Consumer: yekbar.Config{Entity: yekbar.EntityFromJSON("a", "b")}}, yekbar.Config{Entity: yekbar.EntityFromJSON("a", "b")}},
 
 		{"use 1 s or more", outbox.RelayConfig{Lease: 30}, outbox.RelayConfig{Lease: time.Second}},
+		{"move the number to RelayConfig.MaxAttempts", outbox.RelayConfig{Backoff: yekbar.Backoff{Tries: 3}}, outbox.RelayConfig{MaxAttempts: 3}},
 		{"more than PollMax", outbox.RelayConfig{PollMin: time.Minute, PollMax: time.Second}, outbox.RelayConfig{PollMin: time.Second, PollMax: time.Minute}},
 
 		{"name the queue", push.Config{}, push.Config{Subscription: "pubsub inventory"}},
