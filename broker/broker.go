@@ -117,6 +117,10 @@ type Capabilities struct {
 	// never repeat a message that was not acknowledged, as with webhooks. The worker then parks
 	// each message that it can't apply within the lease. The lease must not be Extendable.
 	SenderGivesUp bool
+	// MarksRepeats says that a delivery which Delivery.Attempt doesn't report as redelivered is
+	// new to all processes. Without StableID, the worker needs that to tell equal messages without
+	// an ID from copies of one message.
+	MarksRepeats bool
 	// LongestRedelivery is the time after which the broker may deliver a message
 	// again in rare cases, if that is longer than Redelivery. The worker refuses to
 	// keep claims for less than Redelivery. If it keeps them for less than

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -342,8 +341,12 @@ func TestCopiesOfHeldMessages(t *testing.T) {
 			return l.appliedOnce("m-1")
 		}},
 		{"redeliveries of messages without an ID are held once", func(t *testing.T, twin bool) error {
-			l := newLab(t, func(c *broker.Capabilities) { c.StableID = !twin })
-			for _, payload := range []string{"x", "x", "y"} {
+			l := newLab(t, nil)
+			payloads := []string{"x", "x", "y"}
+			if twin { // a further copy is no redelivery
+				payloads = append(payloads, "y")
+			}
+			for _, payload := range payloads {
 				publish(t, l.broker, &yekbar.Message{Header: yekbar.Header{{Name: "a", Value: []byte{0, 0xff}}}, Payload: []byte(payload)})
 			}
 			l.broker.PublishRaw(topic, []byte("{bad"))

@@ -157,5 +157,6 @@ type counters struct {
 
 	// Stats doesn't show these.
 	unidentified failures.ByPlace      // the failures of deliveries without an ID
+	equal        failures.ByPlace      // the messages without an ID and a place, by their content
 	settleError  atomic.Pointer[error] // why a delivery was abandoned
 }

@@ -120,7 +120,7 @@ func TestCapabilities(t *testing.T) {
 		c.setDefaults()
 		return c.capabilities(queueSettings{major: major, minor: minor, args: amqp.Table{"x-queue-type": string(c.Type)}})
 	}
-	want := broker.Capabilities{Counts: true, Lease: 30 * time.Minute, Subscription: "rabbitmq %2F/orders"}
+	want := broker.Capabilities{Counts: true, MarksRepeats: true, Lease: 30 * time.Minute, Subscription: "rabbitmq %2F/orders"}
 	if got := of(SourceConfig{}, 3, 10); got != want {
 		t.Errorf("a quorum queue of 3.10: %+v", got)
 	}

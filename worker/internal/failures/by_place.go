@@ -8,7 +8,8 @@ import (
 const maxPlaces = 5000
 
 // ByPlace counts the failures of deliveries that have no message ID, by their place in the broker.
-// The database can't do that, because it counts only by ID.
+// The database can't do that, because it counts only by ID. The worker counts equal messages without
+// an ID in the same way.
 type ByPlace struct {
 	mu     sync.Mutex
 	counts map[string]int
