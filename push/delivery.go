@@ -31,10 +31,7 @@ type delivery struct {
 	ended error // nil while the delivery is open, then broker.ErrSettled or broker.ErrLost
 }
 
-var (
-	_ broker.Stamped = (*delivery)(nil)
-	_ broker.Dated   = (*delivery)(nil)
-)
+var _ broker.Stamped = (*delivery)(nil)
 
 // begin prepares a delivery for the worker. The caller holds source.mu.
 func (d *delivery) begin() {
@@ -170,12 +167,4 @@ func (d *delivery) ReceivedAt() time.Time {
 		return d.call.arrivedAt
 	}
 	return d.item.ReceivedAt
-}
-
-// ProducedAt lets the worker warn of an old message if the broker doesn't tell its age.
-func (d *delivery) ProducedAt() time.Time {
-	if d.item.Message == nil || !d.item.ReceivedAt.IsZero() {
-		return time.Time{}
-	}
-	return d.item.Message.Time
 }

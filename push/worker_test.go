@@ -160,8 +160,7 @@ func TestAMessageOlderThanTheClaims(t *testing.T) {
 		wantError(t, source.Handle(t.Context(), stamped), nil)
 		<-time.After(2 * time.Hour)
 		wantError(t, errors.Join(source.HandleAll(t.Context(), stamped, dated)...), nil)
-		want(t, "held", s.held(), map[string]int{yekbar.ReasonBeyond: 1})
-		wantText(t, s.Warnings(), "dates before the deleted claims")
+		want(t, "held", s.held(), map[string]int{yekbar.ReasonBeyond: 2})
 	})
 }
 

@@ -32,6 +32,10 @@ func (p *fakeConsumer) Identify(m *yekbar.Message) (yekbar.Claim, error) {
 	return yekbar.Claim{Consumer: p.Name(), MessageID: id, Fingerprint: m.Fingerprint()}, err
 }
 
+func (p *fakeConsumer) Conflict(_ *yekbar.Message, claim yekbar.Claim, stored yekbar.Claimed) error {
+	return claim.Conflict(stored)
+}
+
 func (p *fakeConsumer) Process(ctx context.Context, m *yekbar.Message) (yekbar.Result, error) {
 	r, err := p.call(ctx, m)
 	if s := p.memoryStore(); s != nil && err == nil {

@@ -158,8 +158,8 @@
 //     a topic is only compacted or has no time limit
 //   - offsets.retention.minutes also above the longest time for which a consumer may be
 //     down
-//   - message.timestamp.type=LogAppendTime if you need the broker's time of a message; the
-//     clocks of producers are ignored
+//   - message.timestamp.type=LogAppendTime if you need the broker's time of a message;
+//     otherwise only the producer's clock tells that it is older than the claims
 //   - the final number of partitions: keys move when you add some
 //   - for share groups, share.coordinator.state.topic.replication.factor 3 and
 //     share.coordinator.state.topic.min.isr 2, the defaults: that topic has the accepted

@@ -2,7 +2,6 @@ package natsbroker
 
 import (
 	"strings"
-	"time"
 
 	"github.com/nats-io/nats.go"
 )
@@ -22,15 +21,4 @@ func originOf(msg *nats.Msg) string {
 		return msg.Header.Get(nats.JSStream) + "/" + msg.Header.Get(nats.JSSubject)
 	}
 	return ""
-}
-
-// ProducedAt implements broker.Dated, for a message from another stream. A stream that gets a
-// source stores all of its old messages as new ones.
-func (d *delivery) ProducedAt() time.Time {
-	if originOf(d.msg) != "" {
-		if m, err := d.Message(); err == nil {
-			return m.Time
-		}
-	}
-	return time.Time{}
 }

@@ -36,13 +36,3 @@ func originOf(in *types.Message) (topic string, at time.Time) {
 	}
 	return "", time.Time{}
 }
-
-// ProducedAt implements broker.Dated, for a message that SNS has replayed with raw delivery.
-func (d *delivery) ProducedAt() time.Time {
-	if _, replayed := d.msg.MessageAttributes["Replayed"]; replayed {
-		if m, err := d.Message(); err == nil {
-			return m.Time
-		}
-	}
-	return time.Time{}
-}

@@ -2,11 +2,13 @@ package advice
 
 import (
 	"context"
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -94,6 +96,11 @@ func TestAdviceAboutRetention(t *testing.T) {
 	const year = 365 * 24 * time.Hour
 	raise := changing(func(r *release) { r.config.Retention = year })
 	allow := changing(func(r *release) { r.worker.AllowShortRetention = "nobody replays" })
+	replayLast := func(s *site) {
+		last := operate.Choice{Consumer: "stock", IDs: []string{strconv.Itoa(s.orders)}}
+		plan, err := s.operator().PlanReplay(s.Context(), last, operate.ReplayOptions{EvenIfApplied: true})
+		apply(s, plan, err)
+	}
 
 	follow(t, []row{
 		{
@@ -122,17 +129,20 @@ func TestAdviceAboutRetention(t *testing.T) {
 		},
 		{
 			name: "a producer dates a message before the deleted claims",
-			says: "a message was applied that its producer dates before the deleted claims",
-			in:   lasting,
+			says: "If producers send new messages with old times, as in a backfill",
+			in:   logs,
 			cause: func(s *site) {
 				began := time.Now()
 				s.shape = func(m *yekbar.Message) { m.Time = began }
-				s.deploy(release{config: yekbar.Config{Retention: time.Minute}, source: func(inner source) source { return agelessSource{inner} }})
+				s.deploy(release{config: yekbar.Config{Retention: time.Minute}})
 				s.pass(5 * time.Minute)
 				s.order(1)
 				s.pass(moment)
 			},
-			ways: ways{"stop resending old messages": steps(func(s *site) { s.shape = nil }, raise), "give a reason": allow},
+			ways: ways{
+				"replay it":     steps(func(s *site) { s.shape = nil }, raise, replayLast),
+				"give a reason": steps(allow, replayLast),
+			},
 		},
 		{
 			name: "two processes disagree",
@@ -160,21 +170,3 @@ func (keepingSource) Unwrap() any { return nil }
 func (keepingSource) KeepsLonger(context.Context, time.Duration) (broker.Risk, error) {
 	return broker.Risk{Text: "the topic is compacted", Mend: "limit its retention"}, nil
 }
-
-// An agelessSource doesn't tell when the broker got a message.
-type agelessSource struct{ source }
-
-// Unwrap hides the other abilities of membroker on purpose.
-func (agelessSource) Unwrap() any { return nil }
-
-func (a agelessSource) Receive(ctx context.Context, limit int) ([]broker.Delivery, error) {
-	all, err := a.source.Receive(ctx, limit)
-	for i, d := range all {
-		all[i] = agelessDelivery{d}
-	}
-	return all, err
-}
-
-type agelessDelivery struct{ broker.Delivery }
-
-func (agelessDelivery) ReceivedAt() time.Time { return time.Time{} }

@@ -18,13 +18,13 @@
 //  4. Claims are deleted by a watermark only after it has been stored for a minute
 //     (store/schema/pruning.go). So a worker that has just read the watermark has that minute
 //     to look for a claim.
-//  5. A worker never applies a delivery that the broker received before the watermark. It reads the
-//     watermark again for each delivery that may be so old. If that delivery has no claim, it
-//     becomes a dead letter, and a person decides (worker/too_old.go).
+//  5. A worker never applies a delivery that the broker or the producer dates before the watermark.
+//     For a delivery that may be so old, it needs a watermark that it has read within the last
+//     second. If that delivery has no claim, it becomes a dead letter, and a person decides
+//     (worker/too_old.go).
 //
-// Rule 5 needs a worker, and a broker that tells when it received a message. Otherwise only the
-// length of the retention protects. The same holds for a copy that a producer sends again after
-// the retention, because that copy is new to the broker.
+// Rule 5 needs a worker, and a message whose first time the broker or the producer tells. Otherwise
+// only the length of the retention protects.
 //
 // # The pace
 //

@@ -8,7 +8,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -31,9 +30,8 @@ func TestSeveralStreamsFeedOneSubject(t *testing.T) {
 			t.Fatal(err)
 		}
 		d := receiveOne(t, source)
-		produced := d.(broker.Dated).ProducedAt()
-		if m, err := d.Message(); err != nil || m.Header.Get(yekbar.OriginHeader) != origin || produced.Equal(old) != (origin != "") {
-			t.Errorf("got %+v of %v and %v, want the origin %q", m, produced, err, origin)
+		if m, err := d.Message(); err != nil || m.Header.Get(yekbar.OriginHeader) != origin || !m.Time.Equal(old) {
+			t.Errorf("got %+v and %v, want the origin %q and the time %v", m, err, origin, old)
 		}
 	}
 }

@@ -24,6 +24,10 @@ func (processorBase) Identify(m *yekbar.Message) (yekbar.Claim, error) {
 	return yekbar.Claim{MessageID: id}, err
 }
 
+func (processorBase) Conflict(*yekbar.Message, yekbar.Claim, yekbar.Claimed) error {
+	panic("no claim is read without a store")
+}
+
 func (processorBase) ProcessBatch(context.Context, []*yekbar.Message) []yekbar.BatchResult {
 	panic("the worker processes one message at a time here")
 }
