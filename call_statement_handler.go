@@ -73,7 +73,7 @@ func (a *attempt) statementsOf(ctx context.Context, h StatementHandler, it *item
 		statements []Statement
 		tenantErr  error
 	)
-	err := statementScope(WithCause(ctx, it.cause())).run(func(scoped context.Context) (err error) {
+	err := a.statementScope(WithCause(ctx, it.cause())).run(func(scoped context.Context) (err error) {
 		end := handling.Begin(scoped, it.message, a.limit())
 		defer end()
 
@@ -88,6 +88,7 @@ func (a *attempt) statementsOf(ctx context.Context, h StatementHandler, it *item
 	}
 
 	err = it.acceptIgnored(err)
+	err = a.checkRefusal(err)
 	if err != nil || it.ignored {
 		return nil, err
 	}

@@ -96,7 +96,9 @@ type txScope struct {
 	pool any
 	tx   joinable
 
-	refusal error // why nothing can be joined; set for a handler without a transaction
+	// These two fields are set for a handler without a transaction.
+	refusal error    // why nothing can be joined
+	watched *attempt // for the pool's guard, as in an attemptContext
 
 	mu       sync.Mutex
 	ended    bool // the function has returned
@@ -143,13 +145,16 @@ func (a *attempt) handlerScope(ctx context.Context) *txScope {
 }
 
 // statementScope returns the scope for one call of a StatementHandler.
-func statementScope(ctx context.Context) *txScope {
-	return &txScope{Context: ctx, refusal: errNoTxYet}
+func (a *attempt) statementScope(ctx context.Context) *txScope {
+	return &txScope{Context: ctx, refusal: errNoTxYet, watched: a}
 }
 
 func (s *txScope) Value(key any) any {
 	if _, ok := key.(txScopeKey); ok {
 		return s
+	}
+	if _, ok := key.(poolWatchKey); ok && s.watched != nil {
+		return s.watched
 	}
 	return s.Context.Value(key)
 }

@@ -64,7 +64,7 @@ func New[Tx any](name string, s yekbar.Store[Tx], serve HandlerFunc[Tx], c Confi
 	consumer, err := yekbar.NewResultConsumer(name, s, h.call, yekbar.Config{
 		Scope: callerOf, Fingerprint: fingerprint,
 		Timeout: c.Timeout, ClaimWait: c.ClaimWait, Retention: c.Retention, Observer: c.Observer,
-		RefuseOutside: c.RefuseOutside, Logger: c.Logger,
+		Logger: c.Logger,
 	})
 	if err = errors.Join(problems, err); err != nil {
 		return nil, fmt.Errorf("yekbar/httpkey: can't create handler %q: %w", name, err)

@@ -46,18 +46,18 @@ func TestTheWorkerShowsTheMistakesOfItsHandler(t *testing.T) {
 		l := newLab(t, nil)
 		l.changeDatabase = func(d *database) { d.lasting = "a-5" }
 		publish(t, l.broker, keyMessages("a", 9)...)
-		p := l.start(func(ctx context.Context, _ *memstore.Tx, m *yekbar.Message) error {
+		p := l.start(func(_ context.Context, _ *memstore.Tx, m *yekbar.Message) error {
 			sleep(time.Millisecond) // the next batch fills
 			if m.ID == "a-1" {
 				return yekbar.ErrIgnored
 			}
-			return yekbar.CheckOutside(ctx)
+			return nil
 		}, yekbar.Config{
 			Entity: func(*yekbar.Message) (yekbar.Entity, error) { return yekbar.Entity{Name: "e"}, nil },
 			Logger: logTo(new(strings.Builder)),
 		}, worker.Config{Batch: 10, Concurrency: 1})
 		runFor(time.Minute)
-		for _, want := range []string{"any order", "the pool", "own transaction", "same version"} {
+		for _, want := range []string{"any order", "own transaction", "same version"} {
 			if !slices.ContainsFunc(p.w.Warnings(), func(w yekbar.Warning) bool { return strings.Contains(w.Text, want) }) {
 				t.Errorf("no warning has %q: %q", want, p.w.Warnings())
 			}

@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/yekbar-go/yekbar/store/pgxstore"
 )
 
 // A job tells a contestant's process what to do.
@@ -81,6 +83,7 @@ func runWorker(text string, in io.Reader, out io.Writer) (err error) {
 	}
 	config.MaxConns = int32(w.Clients)
 	config.ConnConfig.DialFunc = countRoundTrips(config.ConnConfig.DialFunc, &w.trips)
+	pgxstore.Guard(config)
 	if w.pool, err = pgxpool.NewWithConfig(ctx, config); err != nil {
 		return err
 	}

@@ -76,8 +76,7 @@ func run() error {
 
 	box := app.Outbox(others, outbox.Config{}, outbox.RelayConfig{Routes: []outbox.Route{{Pattern: "stock.>", To: stock}}})
 	app.Consume("inventory", source, yekbar.JSON(inventory{box}.takeStock), yekbar.Config{
-		Scope:         yekbar.ScopeTopic, // the stream has several subjects
-		RefuseOutside: true,
+		Scope: yekbar.ScopeTopic, // the stream has several subjects
 	}, worker.Config{})
 
 	mux := http.NewServeMux()

@@ -80,7 +80,7 @@ func (l ledger) wantOnce(t *testing.T, name, want string, use func(context.Conte
 				return fmt.Errorf("the library returned %v", err) //nolint:errorlint // it must not pass for errLater
 			}
 			return attempt.later
-		}, yekbar.Config{RefuseOutside: true, Timeout: time.Minute}))
+		}, yekbar.Config{Timeout: time.Minute}))
 		_, err := consumer.Process(t.Context(), &yekbar.Message{ID: name})
 		if got := l.state(); got != attempt.want || !errors.Is(err, attempt.later) {
 			t.Errorf("%s: the attempt left %q and returned %v; want %q and %v", name, got, err, attempt.want, attempt.later)

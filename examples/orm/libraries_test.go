@@ -174,7 +174,7 @@ func TestABatchWithAMessageThatFails(t *testing.T) {
 					return err
 				}
 				return yekbar.Permanent(errLater)
-			}, yekbar.Config{RefuseOutside: true}))
+			}, yekbar.Config{}))
 			w := must(worker.New(b.Source("orders"), consumer, worker.Config{Batch: worker.Adaptive, Concurrency: 1, Logger: slog.New(slog.DiscardHandler)}))
 			ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 			go func() {

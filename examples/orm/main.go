@@ -78,7 +78,7 @@ func run(ctx context.Context, file string, out io.Writer) error {
 		if err != nil {
 			return err
 		}
-		consumer, err := yekbar.NewConsumer(l.name, store, takeStock, yekbar.Config{RefuseOutside: true})
+		consumer, err := yekbar.NewConsumer(l.name, store, takeStock, yekbar.Config{})
 		if err != nil {
 			return err
 		}

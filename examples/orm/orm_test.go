@@ -139,7 +139,7 @@ func must[T any](v T, err error) T {
 }
 
 func newConsumer(s yekbar.Store[*sql.Tx], h handler) *yekbar.Consumer[*sql.Tx] {
-	return must(yekbar.NewConsumer("inventory", s, h, yekbar.Config{RefuseOutside: true}))
+	return must(yekbar.NewConsumer("inventory", s, h, yekbar.Config{}))
 }
 
 func newShop(t testing.TB, d database) (*sql.DB, *sqlstore.Store) {

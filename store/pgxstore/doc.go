@@ -56,8 +56,8 @@
 // a savepoint. After the handler has returned, every use of the transaction
 // fails with yekbar.ErrTxDone.
 //
-// A pool from [Open], or with [Guard], notices a handler that uses the pool instead of
-// its transaction. Any other pool works too, without that check.
+// A pool from [Open], or with [Guard], refuses a handler's write through the pool instead
+// of its transaction. A consumer needs such a pool, unless Config.AllowUnguarded is set.
 //
 // # Tests
 //

@@ -26,5 +26,5 @@ func consumeSales(pool *pgxpool.Pool) (*yekbar.Consumer[pgx.Tx], error) {
 	shelf, store := Shelf{pool}, pgxstore.New(pool, pgxstore.Config{})
 	return yekbar.NewConsumer("inventory", store, func(ctx context.Context, _ pgx.Tx, m *yekbar.Message) error {
 		return shelf.Take(ctx, string(m.Payload))
-	}, yekbar.Config{RefuseOutside: true})
+	}, yekbar.Config{})
 }

@@ -22,9 +22,9 @@ import (
 //   - on the pool, with any other context, with yekbar.Outside(ctx), or if the handler's store
 //     has another pool.
 //
-// If that other pool leads to the same database, the statement counts as a handler's use of the
-// pool: it is warned of, or refused with yekbar.Config.RefuseOutside. A plain read is never
-// refused, and over a read-only pool it gets no warning.
+// If that other pool leads to the same database, a statement that writes fails with
+// yekbar.ErrOutside. So does a transaction, unless it or that pool is read-only. The guard
+// of a pool to another database refuses a write too.
 //
 // After the handler has returned, its context and its result of From fail with
 // yekbar.ErrTxDone, also through context.WithoutCancel. A yekbar.StatementHandler has no
@@ -129,7 +129,7 @@ func (q Querier) target(ctx context.Context, text string) (context.Context, targ
 		return ctx, a, nil
 	}
 	if err == nil {
-		ctx, err = yekbar.CheckOtherPoolFor(ctx, q.from, q.pool, q.askPool, text)
+		err = yekbar.CheckOtherPool(ctx, q.from, q.pool, q.askPool, text)
 	}
 	return ctx, q.pool, err
 }

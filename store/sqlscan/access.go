@@ -7,13 +7,14 @@ import (
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
-// An Access says whether a text changes the database.
+// An Access says whether a text plainly changes the database. A function that a query calls may
+// change it too, but only the server knows that.
 type Access uint8
 
 const (
-	Reads    Access = iota // it changes nothing
-	MayWrite               // only the server knows, for example because a function is called
-	Writes                 // it is no query, or contains a change
+	Reads    Access = iota // it shows no change
+	MayWrite               // it begins a transaction that can write, or the text is unknown
+	Writes                 // it contains a change
 )
 
 // AccessOf returns the highest Access among the statements of a text. For "" it is MayWrite.
@@ -31,60 +32,43 @@ func AccessOf(d schema.Dialect, sql string) Access {
 }
 
 // accessOfStart judges a statement by its first words.
-func accessOfStart(d schema.Dialect, words []string) Access {
-	switch {
-	case len(words) > 0 && slices.Contains(queryStarts, words[0]):
-		return Reads
-	case len(words) == 1: // BEGIN, or the name of a statement that pgx has prepared
-		return MayWrite
-	case strings.Join(words, " ") != "BEGIN READ ONLY":
+func accessOfStart(d schema.Dialect, k Kind, words []string) Access {
+	if len(words) > 0 && slices.Contains(writingStarts, words[0]) {
 		return Writes
-	case d == schema.SQLite: // it has no read-only transactions, and its drivers may ignore the option
+	}
+
+	// SQLite has no read-only transactions, and its drivers may ignore the option.
+	readOnly := d != schema.SQLite && strings.Contains(strings.Join(words, " "), "READ ONLY")
+	if k == Begin && !readOnly {
 		return MayWrite
 	}
 	return Reads
 }
 
-// accessOfToken judges a token of a query by the two tokens before it.
-func accessOfToken(d schema.Dialect, beforeLast, last, t token) Access {
-	if t.kind == wordToken && slices.Contains(writingWords, strings.ToUpper(t.text)) {
+// accessOfToken finds a change inside a query. words are the first words of the statement, and last
+// and beforeLast are the two tokens before t.
+func accessOfToken(words []string, beforeLast, last, t token) Access {
+	// Most of these keywords may also name a column. Then a sign follows them, or a dot precedes them.
+	isQuery := len(words) > 0 && (words[0] == "SELECT" || words[0] == "WITH")
+	if !isQuery || last.kind != wordToken || t.kind > quotedToken || beforeLast == (token{otherToken, "."}) {
+		return Reads
+	}
+
+	// INTO and a name belong to INSERT, MERGE, REPLACE or SELECT INTO. INTO @variable only reads.
+	if strings.EqualFold(last.text, "INTO") {
 		return Writes
 	}
 
-	// MariaDB's NEXT VALUE FOR, and its Oracle form, move a sequence.
-	if t.kind == wordToken && (strings.EqualFold(t.text, "NEXTVAL") || strings.EqualFold(last.text+" "+t.text, "NEXT VALUE")) {
-		return MayWrite
+	// In WITH, a statement begins after a parenthesis. The UPDATE of FOR UPDATE doesn't.
+	beginsStatement := words[0] == "WITH" && (beforeLast == token{otherToken, "("} || beforeLast == token{otherToken, ")"})
+	if beginsStatement && (strings.EqualFold(last.text, "UPDATE") || strings.EqualFold(last.text, "DELETE")) {
+		return Writes
 	}
-
-	// SQLite has no stored functions.
-	isCall := t == token{otherToken, "("} && last.kind <= quotedToken && last.text != ""
-	if !isCall || d == schema.SQLite {
-		return Reads
-	}
-
-	hasSchema := beforeLast == token{otherToken, "."}
-	if last.kind == wordToken && !hasSchema && slices.Contains(readingCalls, strings.ToUpper(last.text)) {
-		return Reads
-	}
-	return MayWrite
+	return Reads
 }
 
-var (
-	queryStarts = []string{"SELECT", "WITH", "VALUES", "TABLE", "SHOW"}
-
-	// writingWords find a change in WITH, SELECT INTO, and FOR UPDATE, whose lock the handler's own
-	// transaction may hold. REPLACE and MERGE are also names, and come with INTO.
-	writingWords = []string{"INTO", "UPDATE", "DELETE", "INSERT"}
-
-	// readingCalls may stand before a parenthesis: keywords, types, and common built-in functions.
-	readingCalls = strings.Fields(`
-		ALL AND ANY ARRAY AS BETWEEN BY CASE DISTINCT ELSE EXCEPT EXISTS FILTER FROM GROUP HAVING IN
-		INDEX INTERSECT JOIN LATERAL LIKE LIMIT MATERIALIZED NOT OFFSET ON OR OVER ROW SELECT SOME
-		THEN UNION USING VALUES WHEN WHERE
-		CHAR DECIMAL NUMERIC TIMESTAMP VARCHAR
-		ABS ARRAY_AGG AVG BOOL_AND BOOL_OR CAST CEIL COALESCE CONCAT CONCAT_WS CONVERT COUNT DATE
-		DATE_FORMAT DATE_TRUNC EXTRACT FLOOR GREATEST GROUP_CONCAT IF IFNULL JSON_AGG JSON_BUILD_OBJECT
-		JSON_EXTRACT JSON_OBJECT JSONB_AGG JSONB_BUILD_OBJECT LAG LEAD LEAST LEFT LENGTH LOWER MAX MIN
-		NOW NULLIF RANK REPLACE RIGHT ROUND ROW_NUMBER STRING_AGG SUBSTR SUBSTRING SUM TO_CHAR TO_JSON
-		TO_JSONB TRIM UNNEST UPPER`)
-)
+// writingStarts are the first words of statements that write. CALL and DO count, because they are
+// sent for their effect.
+var writingStarts = strings.Fields(`
+	INSERT UPDATE DELETE MERGE REPLACE TRUNCATE COPY LOAD CALL DO
+	CREATE ALTER DROP RENAME REFRESH GRANT REVOKE`)

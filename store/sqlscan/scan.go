@@ -121,7 +121,7 @@ func (s *scanner) add(t token, start, end int) {
 	if s.d == schema.PostgreSQL {
 		s.findCall(t)
 	}
-	s.access = max(s.access, accessOfToken(s.d, s.beforePrevious, s.previous, t))
+	s.access = max(s.access, accessOfToken(s.words, s.beforePrevious, s.previous, t))
 	s.beforePrevious = s.previous
 	s.previous = t
 
@@ -143,7 +143,7 @@ func (s *scanner) finish() {
 		s.out = append(s.out, Statement{
 			Text: s.sql[s.start:s.end], Words: s.words, Kind: k, Savepoint: savepoint,
 			Returning: s.returning, Params: s.params, Calls: s.calls, Executable: s.executable, Unterminated: s.unterminated,
-			access: max(s.access, accessOfStart(s.d, s.words)),
+			access: max(s.access, accessOfStart(s.d, k, s.words)),
 		})
 	}
 	s.start = -1

@@ -34,7 +34,7 @@
 // Open puts a guard between database/sql and the driver. It watches handlers
 // and nothing else:
 //
-//   - It notices a handler that uses the pool instead of its transaction.
+//   - It refuses a handler's write through the pool instead of its transaction.
 //   - It refuses what would end the transaction: Commit, Rollback, a COMMIT in
 //     a text, and the statements before which MariaDB commits by itself. If a
 //     procedure ends the transaction, the guard finds out afterwards.
@@ -46,9 +46,9 @@
 //
 // # PostgreSQL
 //
-// PostgreSQL aborts a transaction by itself, so a *sql.DB without a guard works
-// too. Before COMMIT the store then proves that the transaction is still the one
-// with the claim, which costs a round trip. With the guard, the proof travels with
+// PostgreSQL aborts a transaction by itself, so only a consumer needs the guard there.
+// With Config.AllowUnguarded, the store proves before COMMIT that the transaction is still
+// the one with the claim, which costs a round trip. With the guard, the proof travels with
 // COMMIT, and is sent only after a statement that could have ended the transaction.
 //
 // If somebody cancels a wait for a synchronous standby, COMMIT succeeds with a

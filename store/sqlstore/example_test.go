@@ -80,7 +80,7 @@ func ExampleDB() {
 
 	consumer, err := yekbar.NewConsumer("orders", store, func(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {
 		return placeOrder(ctx, sqlstore.DB(ctx, tx), m.Payload)
-	}, yekbar.Config{RefuseOutside: true})
+	}, yekbar.Config{})
 	if err != nil {
 		log.Fatal(err)
 	}

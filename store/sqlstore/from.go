@@ -20,9 +20,9 @@ import (
 //   - on db, with any other context, with yekbar.Outside(ctx), or if the handler's store has
 //     another *sql.DB.
 //
-// If that other pool leads to the same database, the statement counts as a handler's use of the
-// pool: it is warned of, or refused with yekbar.Config.RefuseOutside. A plain read is never
-// refused, and over a read-only pool it gets no warning.
+// If that other pool leads to the same database, a statement that writes fails with
+// yekbar.ErrOutside. So does a transaction, unless it or that pool is read-only. The guard
+// of a pool to another database refuses a write too.
 //
 // After the handler has returned, its context and its result of From fail with
 // yekbar.ErrTxDone, also through context.WithoutCancel. A yekbar.StatementHandler has no
@@ -69,7 +69,7 @@ func (q Querier) QueryRowContext(ctx context.Context, query string, args ...any)
 
 // PrepareContext is like that of *sql.DB. The statement stays where it was prepared: one of a
 // handler ends with that handler, and one of the pool never joins a transaction. The pool's
-// guard notices a handler that uses the latter.
+// guard refuses a handler that writes with the latter.
 func (q Querier) PrepareContext(ctx context.Context, query string) (*sql.Stmt, error) {
 	ctx, db, err := q.target(ctx, query)
 	if err != nil {
@@ -110,7 +110,7 @@ func (q Querier) target(ctx context.Context, text string) (context.Context, *sql
 		return ctx, access.DB, nil
 	}
 	if err == nil {
-		ctx, err = yekbar.CheckOtherPoolFor(ctx, q.from, q.pool, q.askPool, text)
+		err = yekbar.CheckOtherPool(ctx, q.from, q.pool, q.askPool, text)
 	}
 	return ctx, q.pool, err
 }

@@ -160,7 +160,7 @@ func (c *guardConn) queryOutside(ctx context.Context, send func() (driver.Rows, 
 // These methods take no context. They get commitTimeout after the transaction's context has ended.
 func (t userTx) end(text string, method func() error) error {
 	c := t.conn
-	c.userTx = false
+	c.userTx = nil
 
 	// Only a context can interrupt the driver for MySQL safely. Its methods just send the text.
 	if c.canWatch(t.ctx) && fmt.Sprintf("%T", t.Tx) == "*mysql.mysqlTx" {

@@ -57,7 +57,7 @@ type comparison struct {
 	triedAt  time.Time
 }
 
-// SameDatabase is for yekbar.CheckOtherPoolFor. It reports whether a pool leads to the store's
+// SameDatabase is for yekbar.CheckOtherPool. It reports whether a pool leads to the store's
 // database, and remembers that. A pool that doesn't answer counts as one of another database.
 func (s *Store) SameDatabase(ctx context.Context, pool any, ask func(ctx context.Context, query string) (string, error)) bool {
 	c := s.otherPools.get(pool)
@@ -75,13 +75,12 @@ func (s *Store) SameDatabase(ctx context.Context, pool any, ask func(ctx context
 	return same
 }
 
-// OnlyReads is for yekbar.CheckOtherPoolFor, after [Store.SameDatabase]. It reports whether a
-// statement on that pool changes nothing. Either its text shows that, or the server would refuse
-// the change, because the pool's sessions are read-only.
-func (s *Store) OnlyReads(pool any, statement string) (reads, poolIsReadOnly bool) {
-	readOnly := s.otherPools.get(pool).readOnly
+// OnlyReads is for yekbar.CheckOtherPool, after [Store.SameDatabase]. It reports whether a statement
+// on that pool may pass as a read. From doesn't see the statements of a transaction. So a
+// transaction passes only if the server would refuse a change, because it or its pool is read-only.
+func (s *Store) OnlyReads(pool any, statement string) bool {
 	access := sqlscan.AccessOf(s.dialect.schema(), statement)
-	return access == sqlscan.Reads || (access == sqlscan.MayWrite && readOnly), readOnly
+	return access == sqlscan.Reads || (access == sqlscan.MayWrite && s.otherPools.get(pool).readOnly)
 }
 
 func (s *Store) isReadOnly(ctx context.Context, ask func(context.Context, string) (string, error)) (_ bool, err error) {

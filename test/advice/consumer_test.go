@@ -232,22 +232,7 @@ func (s *site) withOldKey(book handler) handler {
 }
 
 func TestAdviceAboutHandlers(t *testing.T) {
-	// The guard of a real pool calls CheckOutside before each statement.
-	usePool := func(ctx context.Context, _ *yekbar.Message) error { return yekbar.CheckOutside(ctx) }
-
 	follow(t, []row{
-		{
-			name:  "it uses the pool",
-			says:  "the handler used the pool instead of its transaction",
-			in:    lasting,
-			cause: deploying(release{handler: first(usePool)}),
-			ways: ways{
-				"use the transaction": deploying(release{}),
-				"pass yekbar.Outside": deploying(release{handler: first(func(ctx context.Context, m *yekbar.Message) error {
-					return usePool(yekbar.Outside(ctx), m)
-				})}),
-			},
-		},
 		{
 			name: "it leaves state in the transaction of a batch",
 			says: "each message now gets its own transaction",

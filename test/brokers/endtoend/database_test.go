@@ -61,6 +61,7 @@ func openPool(ctx context.Context, url string) (*pgxpool.Pool, error) {
 		return nil, err
 	}
 	config.MaxConns = concurrency + 4 // some for the worker's own queries
+	pgxstore.Guard(config)
 	return pgxpool.NewWithConfig(ctx, config)
 }
 

@@ -169,6 +169,7 @@ func openPool(t *testing.T, url string, elsewhere func() *pgx.ConnConfig) *pgxpo
 		}
 		return nil
 	}
+	pgxstore.Guard(c)
 	pool, err := pgxpool.NewWithConfig(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)

@@ -119,7 +119,7 @@ type replica struct {
 func newWallet(t testing.TB, sub *subscription) *wallet {
 	t.Helper()
 	w := &wallet{t: t, sub: sub, config: walletConfig{Database: servers.PostgreSQL(t), Source: sub.url, Work: 25 * time.Millisecond}}
-	w.pool = must.Get(pgxpool.New(t.Context(), w.config.Database))
+	w.pool = must.Get(pgxstore.Open(t.Context(), w.config.Database))
 	t.Cleanup(w.pool.Close)
 
 	must.Succeed(t, pgxstore.New(w.pool, pgxstore.Config{}).Migrate(t.Context()))

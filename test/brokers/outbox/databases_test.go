@@ -63,7 +63,7 @@ func openNamed(name, url string) (*database, error) {
 }
 
 func openPGX(url string) (*database, error) {
-	pool, err := pgxpool.New(context.Background(), url)
+	pool, err := pgxstore.Open(context.Background(), url)
 	if err != nil {
 		return nil, err
 	}

@@ -233,5 +233,5 @@ func (p *process) riverConsumer() processor {
 		_, err := tx.Exec(ctx, takeOne(m))
 		_, jobErr := jobs.InsertTx(ctx, tx, shipment{}, nil)
 		return errors.Join(err, jobErr, p.beforeCommit(m))
-	}, yekbar.Config{Observer: p, RefuseOutside: true}))
+	}, yekbar.Config{Observer: p}))
 }

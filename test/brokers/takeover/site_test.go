@@ -60,6 +60,7 @@ func newSite(t *testing.T, open brokersuite.Open) *site {
 func (s *site) newPool() *pgxpool.Pool {
 	config := must.Get(pgxpool.ParseConfig(s.database))
 	config.MaxConns = 10
+	pgxstore.Guard(config)
 	pool := must.Get(pgxpool.NewWithConfig(s.Context(), config))
 	s.Cleanup(pool.Close)
 	return pool

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
@@ -49,7 +48,7 @@ func TestAnsweredAfterCommit(t *testing.T) {
 // answeredEarly reports whether a request is answered while its handler runs.
 func answeredEarly(t *testing.T, wrong bool) (early bool) {
 	t.Helper()
-	pool, err := pgxpool.New(t.Context(), servers.PostgreSQL(t))
+	pool, err := pgxstore.Open(t.Context(), servers.PostgreSQL(t))
 	if err != nil {
 		t.Fatal(err)
 	}

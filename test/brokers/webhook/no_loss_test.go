@@ -71,6 +71,7 @@ func TestAThousandEventsOnTheDefaultPool(t *testing.T) {
 	url := servers.PostgreSQL(t)
 	config := must.Get(pgxpool.ParseConfig(url))
 	config.MaxConns = 4
+	pgxstore.Guard(config)
 	pool := must.Get(pgxpool.NewWithConfig(ctx, config))
 	t.Cleanup(pool.Close)
 	store := pgxstore.New(pool, pgxstore.Config{})

@@ -121,6 +121,7 @@ func (s service) newPool(ctx context.Context) (*pgxpool.Pool, error) {
 			return s.trips.Conn(conn), nil
 		}
 	}
+	pgxstore.Guard(c)
 	return pgxpool.NewWithConfig(ctx, c)
 }
 

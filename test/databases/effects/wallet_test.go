@@ -84,6 +84,7 @@ func openWallet(t testing.TB, c walletConfig) *wallet {
 func (w *wallet) connectPgx(c walletConfig) {
 	config := w.pgxConfig(c)
 	config.MaxConns = int32(c.connections)
+	pgxstore.Guard(config)
 	pool, err := pgxpool.NewWithConfig(w.Context(), config)
 	w.must(err)
 	w.Cleanup(pool.Close)

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/httpkey"
@@ -63,7 +62,7 @@ func (s service) Observe(ctx context.Context, _ yekbar.Operation) (context.Conte
 func (s service) handler(ctx context.Context) (h http.Handler, end func(), err error) {
 	c := httpkey.Config{Caller: buyerOf, Observer: s, Logger: slog.New(slog.DiscardHandler)}
 	if s.Kind == overPGX {
-		pool, err := pgxpool.New(ctx, s.DSN)
+		pool, err := pgxstore.Open(ctx, s.DSN)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -45,6 +45,7 @@ func newSite(t testing.TB, name string, conns int) *site {
 	c, err := pgxpool.ParseConfig(servers.PostgreSQL(t))
 	must.Succeed(t, err)
 	c.MaxConns = int32(conns)
+	pgxstore.Guard(c)
 	pool, err := pgxpool.NewWithConfig(t.Context(), c)
 	must.Succeed(t, err)
 	t.Cleanup(pool.Close)

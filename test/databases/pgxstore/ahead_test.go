@@ -198,7 +198,7 @@ func TestPgxStoreClaimAhead(t *testing.T) {
 	run := func(name string, database func(testing.TB) string, mode pgx.QueryExecMode) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := openAheadShop(t, database(t), func(c *pgxpool.Config) { c.ConnConfig.DefaultQueryExecMode = mode; pgxstore.Guard(c) })
+			s := openAheadShop(t, database(t), func(c *pgxpool.Config) { c.ConnConfig.DefaultQueryExecMode = mode })
 			s.exec("CREATE TABLE slots (n int UNIQUE DEFERRABLE INITIALLY DEFERRED)")
 			for name, story := range aheadStories {
 				t.Run(name, func(t *testing.T) {
@@ -224,7 +224,7 @@ func TestPgxStoreReturnsTheConnectionInsteadOfClaimingAhead(t *testing.T) {
 		before  func(aheadShop)
 		handler string
 	}{
-		"PrepareConn":  {pool: func(c *pgxpool.Config) { c.PrepareConn = prepare; pgxstore.Guard(c) }},
+		"PrepareConn":  {pool: func(c *pgxpool.Config) { c.PrepareConn = prepare }},
 		"AfterRelease": {pool: func(c *pgxpool.Config) { c.AfterRelease = func(*pgx.Conn) bool { return true } }},
 		"NoClaimAhead": {before: func(s aheadShop) { s.store = pgxstore.New(s.pool, pgxstore.Config{NoClaimAhead: true}) }},
 		"others use the full pool": {

@@ -51,6 +51,7 @@ func (f pgxFixture) pool(t testing.TB, url string, conns int32) *pgxpool.Pool {
 
 func openPool(t testing.TB, c *pgxpool.Config) *pgxpool.Pool {
 	t.Helper()
+	pgxstore.Guard(c)
 	pool, err := pgxpool.NewWithConfig(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 	"modernc.org/sqlite"
 
+	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -140,6 +141,7 @@ func (p *place) guarded(t testing.TB) *sql.DB {
 // pool returns a pool for pgxstore.
 func (p *place) pool(t testing.TB) *pgxpool.Pool {
 	t.Helper()
+	pgxstore.Guard(p.config)
 	pool, err := pgxpool.NewWithConfig(t.Context(), p.config)
 	if err != nil {
 		t.Fatal(err)

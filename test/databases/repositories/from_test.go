@@ -328,7 +328,7 @@ func (s site[Tx]) checkNested() {
 func (s site[Tx]) checkOtherDatabase(other site[Tx]) {
 	inner := other.consumer(other.book)
 	s.failsThenWorks(must.Get(yekbar.NewConsumer("two", s.store, func(ctx context.Context, _ Tx, _ *yekbar.Message) error {
-		s.is(other.book(ctx, "pool"), nil)
+		s.is(other.book(yekbar.Outside(ctx), "pool"), nil)
 		s.is(deliver(ctx, inner, "inner"), nil)
 		return other.inTx(ctx, func(ctx context.Context, _ Tx) error {
 			return errors.Join(other.book(ctx, "both"), s.bookFlaky(ctx, "both"))
@@ -338,6 +338,12 @@ func (s site[Tx]) checkOtherDatabase(other site[Tx]) {
 	s.booked(1, "both")
 	other.booked(1, "both", "inner")
 	other.booked(2, "pool") // as every write would be without From
+
+	// So the other pool's guard refuses such a write, unless it is on purpose.
+	if other.guarded {
+		s.is(s.handle(func(ctx context.Context) error { return other.book(ctx, "refused") }), yekbar.ErrOutside)
+		other.booked(0, "refused")
+	}
 }
 
 func TestFromPassesYekbartest(t *testing.T) {

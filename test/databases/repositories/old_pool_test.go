@@ -41,7 +41,6 @@ func TestARepositoryOnASecondPool(t *testing.T) {
 }
 
 func (s site[Tx]) checkSecondPool(elsewhere site[Tx]) {
-	s.guarded = true
 	joining := s.from(context.Background())
 	s.says(s.handle(func(ctx context.Context) error { return joining.exec(ctx, insert("a")) }), "the store's own pool")
 	s.is(s.handle(func(ctx context.Context) error { return s.from(ctx).exec(context.Background(), insert("a")) }), yekbar.ErrOutside)
@@ -51,10 +50,5 @@ func (s site[Tx]) checkSecondPool(elsewhere site[Tx]) {
 	s.is(s.handle(func(ctx context.Context) error { return elsewhere.book(ctx, "b") }), nil)
 	elsewhere.booked(1, "b")
 
-	s.guarded = false // without RefuseOutside
-	warned := s.consumer(func(ctx context.Context, _ string) error { return joining.exec(ctx, "SELECT 1") })
-	s.is(deliver(s.Context(), warned, "m"), nil)
-	if got := warned.Warnings(); len(got) != 1 {
-		s.Errorf("got the warnings %q, want one", got)
-	}
+	s.is(s.handle(func(ctx context.Context) error { return joining.exec(ctx, "SELECT 1") }), nil)
 }

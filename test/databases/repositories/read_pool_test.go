@@ -2,7 +2,6 @@ package repositories_test
 
 import (
 	"context"
-	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -42,8 +41,7 @@ func TestAReadOverASecondPool(t *testing.T) {
 		s.checkReads(ofPgx(second(pgxstore.Open, readOnly)), true)
 		s.checkReads(ofPgx(writable), false)
 
-		s.is(s.from(t.Context()).exec(t.Context(), "CREATE FUNCTION book() RETURNS void LANGUAGE sql AS $$"+insert("a")+"$$"), nil)
-		for last, want := range map[string]error{"SELECT 2": nil, "SELECT book()": yekbar.ErrOutside, insert("a"): yekbar.ErrOutside} {
+		for last, want := range map[string]error{"SELECT 2": nil, "SELECT md5('a')": nil, insert("a"): yekbar.ErrOutside} {
 			var batch pgx.Batch
 			batch.Queue("SELECT 1 -- a comment")
 			batch.Queue(last)
@@ -93,13 +91,4 @@ func (s site[Tx]) checkReads(second querier, readOnly bool) {
 		return
 	}
 	s.is(inTransaction, nil)
-
-	s.guarded = false // without RefuseOutside
-	c := s.consumer(func(ctx context.Context, _ string) error { return read(ctx) })
-	s.is(deliver(s.Context(), c, "m"), nil)
-	for _, w := range c.Warnings() {
-		if strings.Contains(w.Text, "pool") {
-			s.Errorf("a read over a read-only pool gets the warning %q", w.Text)
-		}
-	}
 }

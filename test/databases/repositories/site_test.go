@@ -81,6 +81,8 @@ func newSite[Tx any](t testing.TB, store yekbar.Store[Tx], guarded bool, from fu
 	return s
 }
 
+const bothKinds = "the tests run with and without a guard"
+
 func pgxSite(t testing.TB, guarded bool) (site[pgx.Tx], *pgxpool.Pool) {
 	open := pgxpool.New
 	if guarded {
@@ -89,13 +91,13 @@ func pgxSite(t testing.TB, guarded bool) (site[pgx.Tx], *pgxpool.Pool) {
 	pool := must.Get(open(t.Context(), servers.PostgreSQL(t)))
 	t.Cleanup(pool.Close)
 	from := func(ctx context.Context) querier { return ofPgx(pgxstore.From(ctx, pool)) }
-	return newSite(t, pgxstore.New(pool, pgxstore.Config{}), guarded, from), pool
+	return newSite(t, pgxstore.New(pool, pgxstore.Config{AllowUnguarded: bothKinds}), guarded, from), pool
 }
 
 func sqlSite(t testing.TB, d drivers.Driver, guarded bool) (site[*sql.Tx], *sql.DB) {
 	db := d.Open(t, d.DSN(t), guarded)
 	from := func(ctx context.Context) querier { return ofSQL(sqlstore.From(ctx, db)) }
-	return newSite(t, sqlstore.New(db, d.Dialect, sqlstore.Config{}), guarded, from), db
+	return newSite(t, sqlstore.New(db, d.Dialect, sqlstore.Config{AllowUnguarded: bothKinds}), guarded, from), db
 }
 
 // empty returns the site for a subtest, without bookings.
@@ -131,7 +133,7 @@ func (s site[Tx]) bookFlaky(ctx context.Context, name string) error {
 func (s site[Tx]) consumer(handle func(ctx context.Context, id string) error) *yekbar.Consumer[Tx] {
 	return must.Get(yekbar.NewConsumer(newName(), s.store, func(ctx context.Context, _ Tx, m *yekbar.Message) error {
 		return handle(ctx, m.ID)
-	}, yekbar.Config{RefuseOutside: s.guarded}))
+	}, yekbar.Config{}))
 }
 
 func newName() string { return strings.ToLower(rand.Text()) }

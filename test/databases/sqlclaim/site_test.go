@@ -55,6 +55,7 @@ func newSite(t *testing.T, url string) *site {
 	s := &site{T: t, ctx: t.Context(), schema: servers.UniqueName("s") + ` It's "%"`, fail: t.Errorf}
 	config := must.Get(pgxpool.ParseConfig(url))
 	config.MaxConns, config.ConnConfig.DefaultQueryExecMode = 12, pgx.QueryExecModeCacheDescribe
+	pgxstore.Guard(config)
 	s.pool = must.Get(pgxpool.NewWithConfig(s.ctx, config))
 	t.Cleanup(s.pool.Close)
 	s.store = pgxstore.New(s.pool, pgxstore.Config{Schema: s.schema})

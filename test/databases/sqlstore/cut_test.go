@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
@@ -56,7 +55,7 @@ func TestEachLostConnectionIsAnOutage(t *testing.T) {
 		t.Parallel()
 		_, p := behindProxy(t, drivers.Named(t, "pgx"), sqlFixture{})
 		cutEverywhere(t, p, storeCalls[pgx.Tx](), func() (fullStore[pgx.Tx], func()) {
-			pool, err := pgxpool.New(t.Context(), p.URL())
+			pool, err := pgxstore.Open(t.Context(), p.URL())
 			if err != nil {
 				t.Fatal(err)
 			}

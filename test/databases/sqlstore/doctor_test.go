@@ -5,8 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgxpool"
-
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/operator/dbadmin"
@@ -33,7 +31,7 @@ func TestAStoreIsEnoughForTheOperatorsTools(t *testing.T) {
 		}
 		stores := []any{s.Store}
 		if d.Name == "pgx" {
-			pool, err := pgxpool.New(s.ctx, s.dsn)
+			pool, err := pgxstore.Open(s.ctx, s.dsn)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -109,6 +109,7 @@ var smallPools = map[string]smallPool{
 			t.Fatal(err)
 		}
 		pc.MaxConns = 4
+		pgxstore.Guard(pc)
 		pool, err := pgxpool.NewWithConfig(t.Context(), pc)
 		if err != nil {
 			t.Fatal(err)

@@ -70,7 +70,9 @@ func TestSQLStoreSuiteUnguarded(t *testing.T) {
 	for _, name := range []string{"pgx", "pq"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			storetest.Run(t, sqlFixture{Driver: drivers.Named(t, name).Migrated(), unguarded: true}.suite())
+			f := unguarded
+			f.Driver = drivers.Named(t, name).Migrated()
+			storetest.Run(t, f.suite())
 		})
 	}
 }

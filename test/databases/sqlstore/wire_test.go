@@ -53,7 +53,7 @@ func TestSQLStoreEscapedAndLost(t *testing.T) {
 		for _, driver := range []string{"pgx", "pq"} {
 			t.Run(name+", "+driver, func(t *testing.T) {
 				t.Parallel()
-				s, p := behindProxy(t, drivers.Named(t, driver), sqlFixture{unguarded: true})
+				s, p := behindProxy(t, drivers.Named(t, driver), unguarded)
 				fault := p.Arm(proxy.Fault{On: c.fault, Do: proxy.CutBefore})
 				_, err := s.attempt(s.ctx, "m-1", func(ctx context.Context, tx *sql.Tx) error {
 					if c.leaves {

@@ -1,10 +1,15 @@
 package upkeep_test
 
 import (
+	"context"
+	"crypto/rand"
+	"database/sql"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -24,6 +29,39 @@ func TestAdviceAboutTheGuard(t *testing.T) {
 
 		s.wantError(err, "or set Config.AllowUnguarded")
 		s.sell(s.plainStore("handlers return every error"), "a", "b")
+	})
+}
+
+func TestAdviceAboutWritesThroughThePool(t *testing.T) {
+	each(t, slices.Concat(onPostgreSQL, onMariaDB), func(s *site) {
+		s.migrate()
+		db := s.driver.Open(s, s.dsn, true)
+		process := func(over *sql.DB, h yekbar.Handler[*sql.Tx]) error {
+			consumer, err := yekbar.NewConsumer("notes", sqlstore.New(over, s.driver.Dialect, sqlstore.Config{}), h, yekbar.Config{})
+			if err == nil {
+				_, err = consumer.Process(s.Context(), &yekbar.Message{ID: rand.Text()})
+			}
+			return err
+		}
+		const write = "DELETE FROM sales"
+		onPool := func(ctx context.Context, _ *sql.Tx, _ *yekbar.Message) error {
+			_, err := db.ExecContext(ctx, write)
+			return err
+		}
+
+		s.wantError(process(s.admin, onPool), "open it with sqlstore.Open")
+		err := process(db, onPool)
+
+		s.wantError(err, "use the transaction that it gets")
+		must.Succeed(s, process(db, func(ctx context.Context, tx *sql.Tx, _ *yekbar.Message) error {
+			_, err := tx.ExecContext(ctx, write)
+			return err
+		}))
+
+		s.wantError(err, "or pass yekbar.Outside(ctx)")
+		must.Succeed(s, process(db, func(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {
+			return onPool(yekbar.Outside(ctx), tx, m)
+		}))
 	})
 }
 

@@ -84,7 +84,6 @@ func TestWorkersKeepTheMessagesOfOtherShards(t *testing.T) {
 	t.Run("a foreign tenant is a dead letter", func(t *testing.T) {
 		s.db.SetMaxOpenConns(1) // the check needs no second connection of this pool
 		config := checking(must.Get(sqlstore.OpenKeyspace(t.Context(), s.routed, "ledger")), s.Store)
-		config.RefuseOutside = true
 		ms := []*yekbar.Message{message(high), message(low), message(high)}
 		work(t, must.Get(yekbar.NewConsumer("checked", s.Store, book("ledger"), config)), ms...)
 		if s.rows(t, ms[0]) != 1 || s.rows(t, ms[2]) != 1 || misplaced() != 0 {

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
@@ -35,7 +34,7 @@ func onPostgreSQL(t *testing.T, test func(s *site, db *sql.DB)) {
 	}
 	t.Run("pgxstore", func(t *testing.T) {
 		dsn, db := open(t)
-		pool := must.Get(pgxpool.New(t.Context(), dsn))
+		pool := must.Get(pgxstore.Open(t.Context(), dsn))
 		t.Cleanup(pool.Close)
 		store := pgxstore.New(pool, pgxstore.Config{})
 		must.Get(0, store.Migrate(t.Context()))

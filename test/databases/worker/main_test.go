@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/membroker"
@@ -66,7 +65,7 @@ func onEachStore(t *testing.T, test func(s *site)) {
 	t.Parallel()
 	t.Run("memstore", func(t *testing.T) { test(newSite[*memstore.Tx](t, memstore.New())) })
 	t.Run("pgxstore", func(t *testing.T) {
-		pool := must.Get(pgxpool.New(t.Context(), drivers.Named(t, "pgx").DSN(t)))
+		pool := must.Get(pgxstore.Open(t.Context(), drivers.Named(t, "pgx").DSN(t)))
 		t.Cleanup(pool.Close)
 		store := pgxstore.New(pool, pgxstore.Config{})
 		must.Get(0, store.Migrate(t.Context()))

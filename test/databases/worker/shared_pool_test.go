@@ -42,6 +42,7 @@ func TestTwoLockedConsumersStopNobodyElse(t *testing.T) {
 		dsn := d.DSN(t)
 		config := must.Get(pgxpool.ParseConfig(dsn))
 		config.MaxConns = connections
+		pgxstore.Guard(config)
 		pool := must.Get(pgxpool.NewWithConfig(t.Context(), config))
 		t.Cleanup(pool.Close)
 		store := pgxstore.New(pool, pgxstore.Config{})

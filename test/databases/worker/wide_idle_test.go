@@ -81,6 +81,7 @@ func withLoggedStore(t *testing.T, test func(*testing.T, *pgxstore.Store, *pgxpo
 	config.MaxConns = 4
 
 	synctest.Test(t, func(t *testing.T) {
+		pgxstore.Guard(config)
 		pool := must.Get(pgxpool.NewWithConfig(t.Context(), config))
 		defer pool.Close()
 		store := pgxstore.New(pool, pgxstore.Config{Links: true})

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
@@ -110,7 +109,7 @@ func (n *night) work() (stop func()) {
 }
 
 func (n *night) serve(ctx context.Context) error {
-	pool, err := pgxpool.New(ctx, n.installation.url)
+	pool, err := pgxstore.Open(ctx, n.installation.url)
 	if err != nil {
 		return err
 	}

@@ -77,6 +77,7 @@ func countedSenders(t testing.TB, url string, links bool, counter *trips.Counter
 		return counter.Conn(conn), nil
 	}
 	c.ShouldPing = func(context.Context, pgxpool.ShouldPingParams) bool { return false }
+	pgxstore.Guard(c)
 	pool, err := pgxpool.NewWithConfig(t.Context(), c)
 	linksMust(t, err)
 	t.Cleanup(pool.Close)

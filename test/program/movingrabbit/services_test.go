@@ -42,7 +42,7 @@ func book(ctx context.Context, tx pgx.Tx, p price) error {
 }
 
 func runOld(ctx context.Context, s settings, _ <-chan string) error {
-	pool := must.Get(pgxpool.New(ctx, s.Database))
+	pool := must.Get(pgxstore.Open(ctx, s.Database))
 	defer pool.Close()
 	conn := must.Get(amqp.Dial(s.Server))
 	ch := must.Get(conn.Channel())

@@ -123,7 +123,8 @@ func sqlShop(t *testing.T, d drivers.Driver, guarded bool) shop[*sql.Tx] {
 	dsn := d.DSN(t)
 	db := d.Open(t, dsn, guarded)
 	db.SetMaxOpenConns(1)
-	s := shop[*sql.Tx]{sqlstore.New(db, d.Dialect, sqlstore.Config{}), newSession(db.ExecContext, db.QueryRowContext), inSQLTx, d.Open(t, dsn, false)}
+	store := sqlstore.New(db, d.Dialect, sqlstore.Config{AllowUnguarded: "the tests run with and without a guard"})
+	s := shop[*sql.Tx]{store, newSession(db.ExecContext, db.QueryRowContext), inSQLTx, d.Open(t, dsn, false)}
 	check(t, s.store.Migrate(t.Context()))
 	return s
 }
@@ -132,6 +133,7 @@ func pgxShop(t *testing.T, dsn string, mode pgx.QueryExecMode) shop[pgx.Tx] {
 	c, err := pgxpool.ParseConfig(dsn)
 	check(t, err)
 	c.MaxConns, c.ConnConfig.DefaultQueryExecMode = 1, mode
+	pgxstore.Guard(c)
 	pool, err := pgxpool.NewWithConfig(t.Context(), c)
 	check(t, err)
 	t.Cleanup(pool.Close)

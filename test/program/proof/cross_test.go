@@ -37,7 +37,7 @@ type crossing struct {
 func newCrossing(v *verifier) *crossing {
 	v.database = drivers.MigratedPostgreSQL(v)
 	c := &crossing{verifier: v, url: servers.NATS(v), stream: servers.UniqueName("orders")}
-	c.pool = must.Get(pgxpool.New(v.Context(), v.database))
+	c.pool = must.Get(pgxstore.Open(v.Context(), v.database))
 	v.Cleanup(c.pool.Close)
 	must.Get(c.pool.Exec(v.Context(), v.read("schema.sql")))
 

@@ -1,16 +1,18 @@
 package proof_test
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
+	"database/sql"
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
+	"sync/atomic"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
@@ -23,59 +25,190 @@ import (
 
 type use = func(context.Context) error
 
-func TestAHandlerThatUsesThePoolIsNoticed(t *testing.T) {
+// A way sends a statement through a pool.
+type way = func(ctx context.Context, statement string) error
+
+const (
+	createNotes = "CREATE TABLE notes (n int)"
+	addNote     = "INSERT INTO notes VALUES (1)"
+	countNotes  = "SELECT count(*) FROM notes"
+)
+
+// readsOf returns statements that a handler may send through the pool.
+func readsOf(d sqlstore.Dialect) []string {
+	reads := []string{countNotes, "WITH RECURSIVE up(n) AS (SELECT 1 UNION SELECT n + 1 FROM up WHERE n < 3) SELECT n FROM up"}
+	if d == sqlstore.PostgreSQL {
+		reads = append(reads, "SELECT md5(n::text) FROM generate_series(1, 3) n")
+	}
+	return reads
+}
+
+func TestAHandlerCannotWriteThroughThePool(t *testing.T) {
 	t.Parallel()
-	const query = "SELECT 'sec' = 'ret'"
 	drivers.Each(t, func(t *testing.T, d drivers.Driver) {
 		store, db := d.Store(t, sqlstore.Config{})
-		prepared := must.Get(db.Prepare(query))
-		defer prepared.Close()
-		checkOutside(t, store, map[string]use{
-			"Exec":           func(ctx context.Context) error { _, err := db.ExecContext(ctx, query); return err },
-			"Query":          func(ctx context.Context) error { return db.QueryRowContext(ctx, query).Scan(new(any)) },
-			"prepared Exec":  func(ctx context.Context) error { _, err := prepared.ExecContext(ctx); return err },
-			"prepared Query": func(ctx context.Context) error { return prepared.QueryRowContext(ctx).Scan(new(any)) },
-			"Begin":          func(ctx context.Context) error { _, err := db.BeginTx(ctx, nil); return err }, // ends with ctx
-		})
+		must.Get(db.Exec(createNotes))
+		checkOutside(t, store, d.Dialect, db, waysOfSQL(db))
 	})
+
 	t.Run("pgxstore", func(t *testing.T) {
-		pool := must.Get(pgxstore.Open(t.Context(), servers.PostgreSQL(t)))
+		pool := must.Get(pgxstore.Open(t.Context(), servers.PostgreSQL(t)+"&pool_max_conns=8"))
 		defer pool.Close()
 		store := pgxstore.New(pool, pgxstore.Config{})
-		if err := store.Migrate(t.Context()); err != nil {
-			t.Fatal(err)
+		must.Succeed(t, store.Migrate(t.Context()))
+		must.Get(pool.Exec(t.Context(), createNotes))
+
+		db := stdlib.OpenDBFromPool(pool)
+		defer db.Close()
+		ways := waysOfPgx(pool)
+		ways["database/sql"] = waysOfSQL(db)["Exec"]
+		checkOutside(t, store, sqlstore.PostgreSQL, db, ways)
+
+		// The handler itself gets Yekbar's error too.
+		uses := map[string]use{
+			"CopyFrom": func(ctx context.Context) error {
+				_, err := pool.CopyFrom(ctx, pgx.Identifier{"notes"}, []string{"n"}, pgx.CopyFromRows([][]any{{1}}))
+				return err
+			},
 		}
-		checkOutside(t, store, map[string]use{"Exec": func(ctx context.Context) error { _, err := pool.Exec(ctx, query); return err }})
+		for name, send := range waysOfPgx(pool) {
+			uses[name] = func(ctx context.Context) error { return send(ctx, addNote) }
+		}
+		for name, u := range uses {
+			var got error
+			_ = handleTwo(t.Context(), store, "Handler", func(ctx context.Context) error {
+				got = u(ctx)
+				return got
+			})
+			if !errors.Is(got, yekbar.ErrOutside) {
+				t.Errorf("%s: the handler got %v, want ErrOutside", name, got)
+			}
+		}
 	})
 }
 
-func checkOutside[Tx any](t *testing.T, store yekbar.Store[Tx], uses map[string]use) {
-	for _, batch := range []bool{false, true} {
-		// handle lets a new consumer process two messages.
-		handle := func(ctx context.Context, c yekbar.Config, u use) error {
-			consumer := must.Get(yekbar.NewConsumer("inventory", store, func(ctx context.Context, _ Tx, _ *yekbar.Message) error { return u(ctx) }, c))
-			if batch {
-				consumer = must.Get(yekbar.NewBatchConsumer("inventory", store, func(ctx context.Context, _ Tx, _ []*yekbar.Message) error { return u(ctx) }, c))
+func waysOfSQL(db *sql.DB) map[string]way {
+	return map[string]way{
+		"Exec": func(ctx context.Context, statement string) error {
+			_, err := db.ExecContext(ctx, statement)
+			return err
+		},
+		"Query": func(ctx context.Context, statement string) error {
+			err := db.QueryRowContext(ctx, statement).Scan(new(any))
+			if errors.Is(err, sql.ErrNoRows) {
+				return nil
 			}
-			results := consumer.ProcessBatch(ctx, []*yekbar.Message{{ID: rand.Text()}, {ID: rand.Text()}})
-			return errors.Join(results[0].Err, results[1].Err)
-		}
-		refuse := yekbar.Config{RefuseOutside: true}
+			return err
+		},
+		"a prepared statement": func(ctx context.Context, statement string) error {
+			prepared := must.Get(db.Prepare(statement))
+			defer prepared.Close()
+			_, err := prepared.ExecContext(ctx)
+			return err
+		},
+		"a transaction": func(ctx context.Context, statement string) error {
+			tx, err := db.BeginTx(ctx, &sql.TxOptions{ReadOnly: statement == countNotes})
+			if err != nil {
+				return err
+			}
+			_, err = tx.Exec(statement) // without the handler's context
+			return errors.Join(err, tx.Commit())
+		},
+	}
+}
+
+func waysOfPgx(pool *pgxpool.Pool) map[string]way {
+	return map[string]way{
+		"Exec": func(ctx context.Context, statement string) error {
+			_, err := pool.Exec(ctx, statement)
+			return err
+		},
+		"Query": func(ctx context.Context, statement string) error {
+			rows, _ := pool.Query(ctx, statement)
+			rows.Close()
+			return rows.Err()
+		},
+		"a batch": func(ctx context.Context, statement string) error {
+			var batch pgx.Batch
+			batch.Queue("SELECT 1")
+			batch.Queue(statement)
+			return pool.SendBatch(ctx, &batch).Close()
+		},
+		"a named statement": func(ctx context.Context, statement string) error {
+			return pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error {
+				name := rand.Text()
+				must.Get(conn.Conn().Prepare(ctx, name, statement))
+				_, err := conn.Exec(ctx, name)
+				return err
+			})
+		},
+		"a transaction": func(ctx context.Context, statement string) error {
+			var options pgx.TxOptions
+			if statement == countNotes {
+				options.AccessMode = pgx.ReadOnly
+			}
+			return pgx.BeginTxFunc(ctx, pool, options, func(tx pgx.Tx) error {
+				_, err := tx.Exec(context.Background(), statement)
+				return err
+			})
+		},
+	}
+}
+
+// handleTwo lets a new consumer with this kind of handler process two messages.
+func handleTwo[Tx any](ctx context.Context, store yekbar.Store[Tx], kind string, u use) error {
+	var consumer *yekbar.Consumer[Tx]
+	switch kind {
+	case "Handler":
+		consumer = must.Get(yekbar.NewConsumer("inventory", store, func(ctx context.Context, _ Tx, _ *yekbar.Message) error { return u(ctx) }, yekbar.Config{}))
+	case "BatchHandler":
+		consumer = must.Get(yekbar.NewBatchConsumer("inventory", store, func(ctx context.Context, _ Tx, _ []*yekbar.Message) error { return u(ctx) }, yekbar.Config{}))
+	case "StatementHandler":
+		consumer = must.Get(yekbar.NewStatementConsumer("inventory", store, func(ctx context.Context, _ *yekbar.Message) ([]yekbar.Statement, error) {
+			return nil, u(ctx)
+		}, yekbar.Config{}))
+	}
+
+	results := consumer.ProcessBatch(ctx, []*yekbar.Message{{ID: rand.Text()}, {ID: rand.Text()}})
+	return errors.Join(results[0].Err, results[1].Err)
+}
+
+func checkOutside[Tx any](t *testing.T, store yekbar.Store[Tx], d sqlstore.Dialect, db *sql.DB, ways map[string]way) {
+	notes := func() (n int) {
+		must.Succeed(t, db.QueryRow(countNotes).Scan(&n))
+		return n
+	}
+
+	for _, kind := range []string{"Handler", "BatchHandler", "StatementHandler"} {
 		want := func(what string, want error, u use) {
-			if err := handle(t.Context(), refuse, u); !errors.Is(err, want) {
-				t.Errorf("%s, BatchHandler %v: got %v, want %v", what, batch, err, want)
+			if err := handleTwo(t.Context(), store, kind, u); !errors.Is(err, want) || errors.Is(err, yekbar.ErrUnavailable) {
+				t.Errorf("%s in a %s: got %v, want %v", what, kind, err, want)
 			}
 		}
-		for name, u := range uses {
-			want(name, yekbar.ErrOutside, u)
-			want(name+" with a hidden error", yekbar.ErrOutside, func(ctx context.Context) error { _ = u(ctx); return nil })
-			want(name+" on purpose", nil, func(ctx context.Context) error { return u(yekbar.Outside(ctx)) })
-			var log bytes.Buffer
-			err := handle(t.Context(), yekbar.Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}, u)
-			if text := log.String(); err != nil || strings.Count(text, "WARN") != 1 || !strings.Contains(text, "outside_test.go") || strings.Contains(text, "'sec'") {
-				t.Errorf("%s by default: %v; want one warning with the place and without the statement:\n%s", name, err, text)
+
+		for name, send := range ways {
+			before := notes()
+			want(name, yekbar.ErrOutside, func(ctx context.Context) error { return send(ctx, addNote) })
+			want(name+" with a hidden error", yekbar.ErrOutside, func(ctx context.Context) error {
+				_ = send(ctx, addNote)
+				return nil
+			})
+			if got := notes(); got != before {
+				t.Errorf("%s in a %s: refused statements have added %d rows", name, kind, got-before)
+			}
+
+			for _, read := range readsOf(d) {
+				want(name+" with "+read, nil, func(ctx context.Context) error { return send(ctx, read) })
+			}
+
+			if d != sqlstore.SQLite { // its only writer is the handler's transaction
+				want(name+" on purpose", nil, func(ctx context.Context) error { return send(yekbar.Outside(ctx), addNote) })
+				if notes() == before {
+					t.Errorf("%s in a %s: the write on purpose is missing", name, kind)
+				}
 			}
 		}
+
 		want("the store's own use", nil, func(ctx context.Context) error {
 			_, statsErr := store.(outbox.Backend).OutboxQueue().Stats(ctx)
 			_, countErr := store.(yekbar.HeldCounter).CountHeld(ctx, "inventory")
@@ -83,21 +216,75 @@ func checkOutside[Tx any](t *testing.T, store yekbar.Store[Tx], uses map[string]
 		})
 		if store.Features().LockWait { // on SQLite a handler can't begin a second transaction
 			want("a nested Process", nil, func(ctx context.Context) error {
-				return handle(ctx, refuse, func(context.Context) error { return nil })
+				return handleTwo(ctx, store, kind, func(context.Context) error { return nil })
 			})
-			want("the pool in a nested Process", yekbar.ErrOutside, func(ctx context.Context) error { return handle(ctx, refuse, uses["Exec"]) })
+			want("the pool in a nested Process", yekbar.ErrOutside, func(ctx context.Context) error {
+				return handleTwo(ctx, store, kind, func(ctx context.Context) error { return ways["Exec"](ctx, addNote) })
+			})
 		}
 	}
 }
 
-// Without a guard the option would refuse nothing.
-func TestRefuseOutsideNeedsAGuard(t *testing.T) {
-	url, c := servers.PostgreSQL(t), yekbar.Config{RefuseOutside: true}
-	pool := must.Get(pgxpool.New(t.Context(), url))
-	defer pool.Close()
-	_, pgxErr := yekbar.NewConsumer("inventory", pgxstore.New(pool, pgxstore.Config{}), nil, c)
-	_, sqlErr := yekbar.NewConsumer("inventory", sqlstore.New(drivers.Named(t, "pgx").Open(t, url, false), sqlstore.PostgreSQL, sqlstore.Config{}), nil, c)
-	if !strings.Contains(fmt.Sprint(pgxErr), "pgxstore.Open") || !strings.Contains(fmt.Sprint(sqlErr), "sqlstore.Open") {
-		t.Errorf("the errors don't say how to add a guard:\n%v\n%v", pgxErr, sqlErr)
+// A noteTracer counts the statements that count notes.
+type noteTracer struct{ counted atomic.Int64 }
+
+func (n *noteTracer) TraceQueryStart(ctx context.Context, _ *pgx.Conn, q pgx.TraceQueryStartData) context.Context {
+	if q.SQL == countNotes {
+		n.counted.Add(1)
 	}
+	return ctx
+}
+
+func (*noteTracer) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
+
+// The statements of a pool's hooks are no handler's, and a tracer may also be set after the guard.
+func TestTheGuardKeepsHooksAndTracers(t *testing.T) {
+	t.Parallel()
+	config, tracer := must.Get(pgxpool.ParseConfig(servers.PostgreSQL(t))), new(noteTracer)
+	config.PrepareConn = func(ctx context.Context, conn *pgx.Conn) (bool, error) {
+		_, err := conn.Exec(ctx, "DO $$BEGIN END$$")
+		return true, err
+	}
+	pgxstore.Guard(config)
+	config.ConnConfig.Tracer = tracer
+
+	pool := must.Get(pgxpool.NewWithConfig(t.Context(), config))
+	defer pool.Close()
+	store, send := pgxstore.New(pool, pgxstore.Config{}), waysOfPgx(pool)["Exec"]
+	must.Succeed(t, store.Migrate(t.Context()))
+	must.Succeed(t, send(t.Context(), createNotes))
+
+	must.Succeed(t, handleTwo(t.Context(), store, "Handler", func(ctx context.Context) error { return send(ctx, countNotes) }))
+	if got := tracer.counted.Load(); got != 2 {
+		t.Errorf("the tracer has seen %d reads, want 2", got)
+	}
+	if err := handleTwo(t.Context(), store, "Handler", func(ctx context.Context) error { return send(ctx, addNote) }); !errors.Is(err, yekbar.ErrOutside) {
+		t.Errorf("got %v, want ErrOutside", err)
+	}
+}
+
+func TestAConsumerNeedsTheGuard(t *testing.T) {
+	t.Parallel()
+	url := servers.PostgreSQL(t)
+	pool, db := must.Get(pgxpool.New(t.Context(), url)), drivers.Named(t, "pgx").Open(t, url, false)
+	defer pool.Close()
+
+	// A store without handlers needs none.
+	must.Succeed(t, pgxstore.New(pool, pgxstore.Config{}).Migrate(t.Context()))
+	must.Succeed(t, sqlstore.New(db, sqlstore.PostgreSQL, sqlstore.Config{}).Check(t.Context()))
+
+	checkGuardIsNeeded(t, "pgxstore.Open", func(reason string) yekbar.Store[pgx.Tx] {
+		return pgxstore.New(pool, pgxstore.Config{AllowUnguarded: reason})
+	})
+	checkGuardIsNeeded(t, "sqlstore.Open", func(reason string) yekbar.Store[*sql.Tx] {
+		return sqlstore.New(db, sqlstore.PostgreSQL, sqlstore.Config{AllowUnguarded: reason})
+	})
+}
+
+func checkGuardIsNeeded[Tx any](t *testing.T, open string, store func(reason string) yekbar.Store[Tx]) {
+	_, err := yekbar.NewConsumer("inventory", store(""), func(context.Context, Tx, *yekbar.Message) error { return nil }, yekbar.Config{})
+	if text := fmt.Sprint(err); !strings.Contains(text, open) || !strings.Contains(text, "AllowUnguarded") {
+		t.Errorf("got %v, want a refusal that names %s and AllowUnguarded", err, open)
+	}
+	must.Succeed(t, handleTwo(t.Context(), store("no handler has the pool"), "Handler", func(context.Context) error { return nil }))
 }

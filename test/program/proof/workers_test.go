@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
@@ -82,7 +81,7 @@ func work(ctx context.Context, kind string, own []string) error {
 	case driver == "mysql":
 		return runYekbar(ctx, source, sqlstore.New(db, sqlstore.MariaDB, sqlstore.Config{}), (*sql.Tx).ExecContext)
 	}
-	pool, err := pgxpool.New(ctx, dsn)
+	pool, err := pgxstore.Open(ctx, dsn)
 	if err != nil {
 		return err
 	}

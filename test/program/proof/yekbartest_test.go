@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
@@ -188,7 +187,7 @@ func sqlFixture(d drivers.Driver, h handler) yekbartest.Fixture[*sql.Tx] {
 func pgxFixture(d drivers.Driver, h handler) yekbartest.Fixture[pgx.Tx] {
 	inTx := func(tx pgx.Tx) session { return newSession(tx.Exec, tx.QueryRow) }
 	return fixture(d, h, inTx, func(t testing.TB, dsn string, _ *sql.DB) (yekbar.Store[pgx.Tx], session) {
-		pool, err := pgxpool.New(t.Context(), dsn)
+		pool, err := pgxstore.Open(t.Context(), dsn)
 		if err != nil {
 			t.Fatal(err)
 		}

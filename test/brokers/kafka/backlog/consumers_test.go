@@ -67,6 +67,7 @@ func openPool(ctx context.Context, url string) (*pgxpool.Pool, error) {
 		return nil, err
 	}
 	config.MaxConns = 20
+	pgxstore.Guard(config)
 	return pgxpool.NewWithConfig(ctx, config)
 }
 

@@ -16,7 +16,6 @@ import (
 
 	_ "github.com/go-sql-driver/mysql" // registers a driver
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 	_ "modernc.org/sqlite" // registers a driver
 
 	"github.com/yekbar-go/yekbar"
@@ -66,7 +65,7 @@ func run(ctx context.Context) error {
 		return err
 	}
 	if c.Driver == "pgx" {
-		pool, err := pgxpool.New(ctx, c.DSN)
+		pool, err := pgxstore.Open(ctx, c.DSN)
 		if err != nil {
 			return err
 		}

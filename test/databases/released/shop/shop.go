@@ -20,7 +20,6 @@ import (
 
 	_ "github.com/go-sql-driver/mysql" // registers a driver
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 	_ "github.com/jackc/pgx/v5/stdlib" // registers a driver
 	_ "modernc.org/sqlite"             // registers a driver
 
@@ -72,7 +71,7 @@ func Run(ctx context.Context, driver, dsn string) error {
 			return err
 		})
 	}
-	pool, err := pgxpool.New(ctx, dsn)
+	pool, err := pgxstore.Open(ctx, dsn)
 	if err != nil {
 		return err
 	}

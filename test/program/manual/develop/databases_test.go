@@ -137,7 +137,7 @@ func TestRepositoriesAndThePool(t *testing.T) {
 	handler := yekbar.JSON(func(ctx context.Context, _ pgx.Tx, _ *yekbar.Message, o Order) error {
 		return shelf.Take(ctx, o)
 	})
-	app.Consume("inventory", source, handler, yekbar.Config{RefuseOutside: true}, worker.Config{})
+	app.Consume("inventory", source, handler, yekbar.Config{}, worker.Config{})
 
 	shop.Start(app)
 	shop.Send("order-1", twoTeas)
@@ -147,12 +147,10 @@ func TestRepositoriesAndThePool(t *testing.T) {
 		_, err := pool.Exec(ctx, "UPDATE stock SET units = 0")
 		return err
 	}
-	for refuse, want := range map[bool]error{false: nil, true: yekbar.ErrOutside} {
-		config := yekbar.Config{RefuseOutside: refuse, Logger: shop.Log.Logger()}
-		consumer := must.Get(yekbar.NewConsumer("inventory", shop.Store, usePool, config))
-		if _, err := consumer.Process(t.Context(), &yekbar.Message{ID: fmt.Sprint(refuse)}); !errors.Is(err, want) {
-			t.Errorf("RefuseOutside is %t: got %v, want %v", refuse, err, want)
-		}
+	consumer := must.Get(yekbar.NewConsumer("inventory", shop.Store, usePool, yekbar.Config{}))
+	_, err := consumer.Process(t.Context(), &yekbar.Message{ID: "order-2"})
+	if !errors.Is(err, yekbar.ErrOutside) {
+		t.Errorf("got %v, want ErrOutside", err)
 	}
-	page.Shows("used the pool", shop.Log)
+	shop.AwaitNumber(unitsLeft, 98)
 }

@@ -39,7 +39,7 @@ const (
 func wantAppliedOnce[Tx any](t *testing.T, store yekbar.Store[Tx]) {
 	t.Helper()
 	handler := func(context.Context, Tx, *yekbar.Message) error { return nil }
-	consumer := must.Get(yekbar.NewConsumer("inventory", store, handler, yekbar.Config{RefuseOutside: true}))
+	consumer := must.Get(yekbar.NewConsumer("inventory", store, handler, yekbar.Config{}))
 
 	for _, want := range []yekbar.Outcome{yekbar.Applied, yekbar.Duplicate} {
 		result, err := consumer.Process(t.Context(), &yekbar.Message{ID: "order-1"})

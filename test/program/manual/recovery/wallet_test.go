@@ -77,6 +77,7 @@ func newWallet(t *testing.T, page *manual.Page) *wallet {
 func (w *wallet) newService() (*service.Service[pgx.Tx], repair) {
 	settings := must.Get(pgxpool.ParseConfig(w.Database))
 	settings.MaxConns = 8
+	pgxstore.Guard(settings)
 	pool := must.Get(pgxpool.NewWithConfig(w.t.Context(), settings))
 	w.t.Cleanup(pool.Close)
 	store := pgxstore.New(pool, pgxstore.Config{})

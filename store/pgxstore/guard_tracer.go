@@ -1,0 +1,116 @@
+package pgxstore
+
+import (
+	"context"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/multitracer"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlscan"
+)
+
+// A hook of the pool sees who takes a connection, but no statement. A tracer sees each statement,
+// but can return no error. So the hook notes a handler that takes a connection, and the tracer
+// refuses that handler's writes with a context that has ended. pgx sends nothing with such a context.
+//
+// The store takes its own connections with yekbar.Outside. A statement of the handler's transaction
+// therefore costs one look into the connection's data.
+
+// These are keys of (*pgconn.PgConn).CustomData.
+const (
+	takerKey    = "yekbar.taker"    // the context of the handler that has taken the connection
+	preparedKey = "yekbar.prepared" // the texts of prepared statements, by their names
+)
+
+// noteTaker remembers ctx if it belongs to a handler.
+func noteTaker(ctx context.Context, conn *pgx.Conn) {
+	forgetTaker(conn)
+	if yekbar.InHandler(ctx) {
+		conn.PgConn().CustomData()[takerKey] = ctx
+	}
+}
+
+func forgetTaker(conn *pgx.Conn) { delete(conn.PgConn().CustomData(), takerKey) }
+
+// A guardTracer refuses a handler's writes. It passes all events on to the user's tracer.
+type guardTracer struct{ *multitracer.Tracer }
+
+func newGuardTracer(users pgx.QueryTracer) guardTracer {
+	if users == nil {
+		return guardTracer{multitracer.New()}
+	}
+	return guardTracer{multitracer.New(users)}
+}
+
+func (g guardTracer) TraceQueryStart(ctx context.Context, conn *pgx.Conn, data pgx.TraceQueryStartData) context.Context {
+	ctx = g.Tracer.TraceQueryStart(ctx, conn, data)
+	return checkStatement(ctx, conn, data.SQL)
+}
+
+func (g guardTracer) TraceBatchStart(ctx context.Context, conn *pgx.Conn, data pgx.TraceBatchStartData) context.Context {
+	ctx = g.Tracer.TraceBatchStart(ctx, conn, data)
+	for _, queued := range data.Batch.QueuedQueries {
+		ctx = checkStatement(ctx, conn, queued.SQL)
+	}
+	return ctx
+}
+
+func (g guardTracer) TraceCopyFromStart(ctx context.Context, conn *pgx.Conn, data pgx.TraceCopyFromStartData) context.Context {
+	ctx = g.Tracer.TraceCopyFromStart(ctx, conn, data)
+	return checkStatement(ctx, conn, "COPY")
+}
+
+// TracePrepareStart remembers the text of a statement that has a name, because pgx accepts
+// that name in place of the text.
+func (g guardTracer) TracePrepareStart(ctx context.Context, conn *pgx.Conn, data pgx.TracePrepareStartData) context.Context {
+	namedByPgx := data.Name == "" || data.Name == data.SQL || strings.HasPrefix(data.Name, "stmtcache_")
+	if !namedByPgx {
+		preparedTexts(conn)[data.Name] = data.SQL
+	}
+	return g.Tracer.TracePrepareStart(ctx, conn, data)
+}
+
+func preparedTexts(conn *pgx.Conn) map[string]string {
+	data := conn.PgConn().CustomData()
+	texts, exists := data[preparedKey].(map[string]string)
+	if !exists {
+		texts = map[string]string{}
+		data[preparedKey] = texts
+	}
+	return texts
+}
+
+// checkStatement returns the context with which pgx sends a statement, or fails to.
+func checkStatement(ctx context.Context, conn *pgx.Conn, statement string) context.Context {
+	taker, taken := conn.PgConn().CustomData()[takerKey].(context.Context)
+	if !taken {
+		return ctx
+	}
+
+	if text, isName := preparedTexts(conn)[statement]; isName {
+		statement = text
+	}
+	refusal := yekbar.CheckOutside(ctx, taker, statement, writes)
+	if refusal == nil {
+		return ctx
+	}
+
+	ended, cancel := context.WithCancel(ctx)
+	cancel()
+	return refusedContext{ended, refusal}
+}
+
+func writes(statement string) bool {
+	return sqlscan.AccessOf(schema.PostgreSQL, statement) == sqlscan.Writes
+}
+
+// A refusedContext has ended. Its error is the refusal, because pgx returns that, and not the cause.
+type refusedContext struct {
+	context.Context
+	refusal error
+}
+
+func (c refusedContext) Err() error { return c.refusal }
