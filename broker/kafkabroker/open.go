@@ -176,7 +176,11 @@ func OpenPublisher(ctx context.Context, rawURL string) (*Publisher, error) {
 	c := PublisherConfig{
 		Timeout:     u.Duration("timeout", defaultTimeout),
 		Compression: u.Enum("compression", "snappy", "snappy", "none", "gzip", "lz4", "zstd"),
-		Partitioner: Partitioner(u.Enum("partitioner", string(Java), string(Java), string(Sarama), string(SaramaReference), string(Librdkafka))),
+	}
+	// A publisher is more careful if nobody has chosen its partitioner.
+	partitioner := u.Enum("partitioner", string(Java), string(Java), string(Sarama), string(SaramaReference), string(Librdkafka))
+	if u.Has("partitioner") {
+		c.Partitioner = Partitioner(partitioner)
 	}
 	if len(u.Path()) > 0 {
 		c.Topics = split(u.PathNames("TOPICS")[0])

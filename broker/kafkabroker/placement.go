@@ -25,6 +25,8 @@ type Placement struct {
 	// Err says why nothing was compared. It is errors.ErrUnsupported if the user may not read
 	// the topic, or if the publisher has a partitioner in its Options.
 	Err error
+
+	onlyOther bool // Other has placed the keys, and nothing shows the publisher's own partitioner
 }
 
 // Placements compares the publisher's partitioner with the last records of each topic of
@@ -102,6 +104,7 @@ func (s keySample) placement(topic string, own Partitioner, now time.Time) Place
 			Mend: fmt.Sprintf("if the other producers still use %s, set partitioner=%[1]s in the publisher's URL", p.Other) + onPurpose,
 		}
 	case p.Other != "":
+		p.onlyOther = true
 		p.Warning = yekbar.Warning{
 			Text: fmt.Sprintf("the recent keys of the topic %q were placed by the partitioner %s, but this publisher uses %s", topic, p.Other, own) + danger,
 			Mend: fmt.Sprintf("set partitioner=%s in the publisher's URL, or PublisherConfig.Partitioner", p.Other) + onPurpose,

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -54,6 +55,7 @@ import (
 //
 // These files compare the rule of partitioner.go with that of a topic's other producers:
 //
+//	key_gate.go      refuses a topic with another rule, unless the user has chosen one
 //	key_watch.go     says when a relay compares
 //	key_sample.go    reads the topic's recent keys
 //	key_evidence.go  finds their partitioner
@@ -70,6 +72,7 @@ type Publisher struct {
 	addresses  []string
 	calls      adapter.Calls  // of Publish, and refreshes of the limits
 	retiring   sync.WaitGroup // replaced senders that are not closed yet
+	gate       *keyGate       // nil if the user has chosen a partitioner
 	keyed      keyedTopics
 	written    sync.Map // its keys are the topics that have confirmed a message
 
@@ -88,6 +91,7 @@ func NewPublisher(ctx context.Context, c PublisherConfig) (*Publisher, error) {
 		return nil, err
 	}
 	c.Timeout = cmp.Or(c.Timeout, defaultTimeout)
+	choseNone := c.Partitioner == ""
 	c.Partitioner = cmp.Or(c.Partitioner, Java)
 
 	client, err := connectToAnswering(ctx, c.Brokers, c.Options)
@@ -99,6 +103,11 @@ func NewPublisher(ctx context.Context, c PublisherConfig) (*Publisher, error) {
 		admin:      kadm.NewClient(client),
 		closeAdmin: client.Close,
 		calls:      adapter.Calls{Cancel: true},
+	}
+	if choseNone {
+		p.gate = &keyGate{compare: func(ctx context.Context, topic string) Placement {
+			return p.keyCheck().one(ctx, topic, time.Time{})
+		}}
 	}
 
 	p.limits = newLimits(p.admin, c.Topics)
@@ -165,6 +174,7 @@ func (p *Publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
 	// ms, records and errs have the same indexes. Each step writes its results into errs.
 	errs := make([]error, len(ms))
 	records, sendable := p.makeRecords(ctx, ms, errs)
+	sendable = p.admit(ctx, ms, sendable, errs)
 	usedSender := p.send(ctx, records, sendable, errs)
 	p.retryRefused(ctx, usedSender, records, errs)
 	p.handleDenials(usedSender, records, sendable, errs)
@@ -219,11 +229,30 @@ func (p *Publisher) makeRecords(ctx context.Context, ms []*yekbar.Message, errs 
 		}
 
 		sendable = append(sendable, i)
-		if m.OrderingKey != "" {
-			p.keyed.add(m.Topic)
-		}
 	}
 	return records, sendable
+}
+
+// admit returns those of the indexes whose topic the gate doesn't refuse. The others get its error.
+func (p *Publisher) admit(ctx context.Context, ms []*yekbar.Message, indexes []int, errs []error) (admitted []int) {
+	candidates := make([]*yekbar.Message, len(indexes))
+	for n, i := range indexes {
+		candidates[n] = ms[i]
+	}
+	refused := p.gate.check(ctx, candidates)
+
+	for _, i := range indexes {
+		errs[i] = refused[ms[i].Topic]
+		if errs[i] != nil {
+			continue
+		}
+
+		admitted = append(admitted, i)
+		if ms[i].OrderingKey != "" {
+			p.keyed.add(ms[i].Topic)
+		}
+	}
+	return admitted
 }
 
 // handleDenials makes a denial an outage if the publisher has written to that topic before, so

@@ -27,6 +27,10 @@ type PublisherConfig struct {
 	// Partitioner gives each ordering key its partition; default Java. Choose that of the
 	// topic's other producers, or of the producer that this one replaces. A
 	// kgo.RecordPartitioner in Options wins over it.
+	//
+	// If it is empty, the publisher reads a topic's last records before it sends the first key
+	// there. If these clearly follow another of the known partitioners, the topic's messages fail
+	// with broker.ErrOutage, so that a relay keeps them.
 	Partitioner Partitioner
 	// Options are passed to the client library: TLS, SASL, a dialer.
 	Options []kgo.Opt

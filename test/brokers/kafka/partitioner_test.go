@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
@@ -209,13 +210,30 @@ func TestPartitionersOfOtherClients(t *testing.T) {
 	}
 }
 
+func TestNoKeyMovesUnlessAPartitionerIsChosen(t *testing.T) {
+	t.Parallel()
+	s := newSubscription(t, brokerAddresses(servers.Kafka(t)), kafkabroker.TopicConfig{Partitions: 3})
+	succeed(t, s.publisherByURL(t, "&partitioner=sarama").Publish(t.Context(), s.numbered(0, 100, 100)))
+	later := s.numbered(100, 100, 100)
+
+	err := s.publisherByURL(t, "").Publish(t.Context(), later)
+	if !errors.Is(err, broker.ErrOutage) || !strings.Contains(fmt.Sprint(err), "set partitioner=sarama") {
+		t.Fatalf("without a partitioner: error %v, want an outage that names the option", err)
+	}
+
+	succeed(t, s.publisherByURL(t, "&partitioner=sarama").Publish(t.Context(), later))
+	if got := len(s.partitionsOfKeys(t, 200)); got != 100 {
+		t.Errorf("the topic has %d keys, want 100", got)
+	}
+}
+
 // The relay's backlog is longer than the end of the topic that it reads.
-func TestRelayWarnsOfAnotherPartitioner(t *testing.T) {
+func TestRelayWarnsOfAWronglyChosenPartitioner(t *testing.T) {
 	t.Parallel()
 	s := newSubscription(t, brokerAddresses(servers.Kafka(t)), kafkabroker.TopicConfig{Partitions: 3})
 	succeed(t, s.publisherByURL(t, "&partitioner=sarama").Publish(t.Context(), s.numbered(0, 100, 100)))
 
-	relay := brokersuite.StartRelay(t, s.publisherByURL(t, ""))
+	relay := brokersuite.StartRelay(t, s.publisherByURL(t, "&partitioner=java"))
 	relay.Add(t, s.numbered(100, 1500, 1500)...)
 	await.True(t, 2*waitTimeout, "the warning", func() bool { return relay.Log.Has("set partitioner=sarama") })
 	succeed(t, relay.Err())

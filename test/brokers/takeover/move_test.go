@@ -108,14 +108,14 @@ func TestAMoveWithoutTheGuideIsCaught(t *testing.T) {
 	m, old := newMove(t)
 	old.stop()
 	r := m.firstRelease()
-	r.publisher = m.fromGuide("/invoices")
+	r.publisher = m.fromGuide("/invoices") + "?partitioner=java"
 	m.start(r)
 	m.awaitMore()
 	m.finish()
 
 	must.Succeed(t, m.check(m.booked()))
 	if m.check(m.invoiced()) == nil {
-		t.Error("the invoices are in order without the partitioner")
+		t.Error("the invoices are in order with the wrong partitioner")
 	}
 }
 
