@@ -88,9 +88,25 @@ func ensureConsumer(ctx context.Context, js jetstream.JetStream, c SourceConfig)
 	return err == nil, problem(js, err, "consumer %q of the stream %q can't be created", c.Durable, c.Stream)
 }
 
+// checkSubjects returns an error if an existing consumer lacks a subject of c. A source must not
+// start then, because the consumer would pass that subject's messages, and never go back.
+func (c SourceConfig) checkSubjects(have jetstream.ConsumerConfig) error {
+	filters := filtersOf(have)
+	for _, subject := range c.Subjects {
+		if !delivers(have, subject) {
+			return c.unsuitable("exists for the subjects %q, and does not deliver %q: add the subject (nats consumer edit %s %s --filter '%s'). The consumer doesn't go back for its earlier messages",
+				filters, subject, c.Stream, c.Durable, strings.Join(widened(filters, subject), "' --filter '"))
+		}
+	}
+	return nil
+}
+
 // compare returns an error if an existing consumer lacks a subject of c, and logs other
 // differences.
 func (c SourceConfig) compare(have jetstream.ConsumerConfig) error {
+	if err := c.checkSubjects(have); err != nil {
+		return err
+	}
 	edit := fmt.Sprintf("nats consumer edit %s %s", c.Stream, c.Durable)
 
 	// If the configuration names no subjects, any subjects will do.
@@ -98,12 +114,6 @@ func (c SourceConfig) compare(have jetstream.ConsumerConfig) error {
 	wanted := c.Subjects
 	if len(wanted) == 0 {
 		wanted = filters
-	}
-	for _, subject := range wanted {
-		if !delivers(have, subject) {
-			return fmt.Errorf("yekbar/broker/natsbroker: the consumer %q of the stream %q exists for the subjects %q, and does not deliver %q: add the subject (%s --filter '%s'). The consumer doesn't go back for its earlier messages",
-				c.Durable, c.Stream, filters, subject, edit, strings.Join(widened(filters, subject), "' --filter '"))
-		}
 	}
 
 	differs := func(setting string, has, wants any, flag string) {

@@ -164,6 +164,9 @@ func NewSource(ctx context.Context, js jetstream.JetStream, c SourceConfig) (*So
 	if err := checkConsumer(c, now); err != nil {
 		return nil, err
 	}
+	if err := c.checkSubjects(consumer); err != nil {
+		return nil, err
+	}
 	if c.SingleActive {
 		if err := c.checkResetRights(ctx, js); err != nil {
 			return nil, err

@@ -45,8 +45,14 @@ func TestSubjectsAreComparedWithoutEnsure(t *testing.T) {
 	s := newSubscriptionOn(t, jetstream.StreamConfig{}, "de")
 	s.expectRisk(t, "")
 
-	s.config.Subjects = []string{"returns"}
-	s.expectRisk(t, `doesn't deliver the subject "returns"`)
+	s.config.Subjects = append(s.config.Subjects, "returns")
+	source, err := natsbroker.NewSource(t.Context(), s.js, s.config)
+	if err == nil {
+		brokersuite.CloseSource(t, source)
+	}
+	if err == nil || !strings.Contains(err.Error(), `does not deliver "returns": add the subject`) {
+		t.Errorf("NewSource returned error %v, want a refusal that names the subject", err)
+	}
 }
 
 func TestLimitOfASubjectIsARisk(t *testing.T) {
