@@ -10,7 +10,6 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
-	"github.com/yekbar-go/yekbar/broker/adapter"
 	"github.com/yekbar-go/yekbar/broker/brokerurl"
 )
 
@@ -76,7 +75,7 @@ func OpenSource(ctx context.Context, rawURL string) (*Source, error) {
 
 // OpenPublisher opens a publisher by URL. Closing it also closes its client. The URL may
 // have a stream and a group, but they have no effect: each message's Topic names the
-// stream. It logs a warning if the path looks like the number of a database.
+// stream. A path that looks like the number of a database is refused, unless the URL has db.
 func OpenPublisher(ctx context.Context, rawURL string) (*Publisher, error) {
 	u, err := brokerurl.Parse(rawURL, "redis", "rediss")
 	if err != nil {
@@ -84,8 +83,7 @@ func OpenPublisher(ctx context.Context, rawURL string) (*Publisher, error) {
 	}
 
 	if db, ok := databaseInPath(u); ok && db != 0 && !u.Has("db") {
-		adapter.Logger(nil).Warn("the path of a Redis URL selects no database, so this publisher uses database 0", "url", u.Name(),
-			"repair", fmt.Sprintf("replace the path with the option db=%d, or remove it", db))
+		u.Problem("the path selects no database, so messages would go to database 0: replace the path with the option db=%d, or remove it", db)
 	}
 
 	c := PublisherConfig{
@@ -109,8 +107,8 @@ func OpenPublisher(ctx context.Context, rawURL string) (*Publisher, error) {
 }
 
 // databaseInPath returns the number that begins a path such as /2 or /2/STREAM/GROUP. Other
-// clients of Redis read it as the database. This package must not: a running
-// publisher with such a URL would move to another database, and leave its consumers behind.
+// clients of Redis read it as the database. Here the path names the stream, so such a URL
+// is ambiguous.
 func databaseInPath(u *brokerurl.URL) (db int, ok bool) {
 	path := u.Path()
 	isStreamAndGroup := len(path) == 2 && path[1] != ""

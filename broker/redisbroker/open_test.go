@@ -2,7 +2,6 @@ package redisbroker
 
 import (
 	"errors"
-	"log"
 	"os"
 	"path/filepath"
 	"strings"
@@ -63,27 +62,24 @@ func TestOpenRefusesBadURLs(t *testing.T) {
 	}
 }
 
-func TestADatabaseInThePathIsExplained(t *testing.T) { // not parallel, because it replaces the default logger
+func TestADatabaseInThePathIsExplained(t *testing.T) {
+	t.Parallel()
 	for _, path := range []string{"/2", "/2/orders/inventory"} {
 		if _, err := OpenSource(t.Context(), "redis://127.0.0.1:1"+path); err == nil || !strings.Contains(err.Error(), "?db=2") {
 			t.Errorf("%s: %v", path, err)
 		}
 	}
 
-	var logged strings.Builder
-	defer log.SetOutput(log.Writer())
-	log.SetOutput(&logged)
-	for rest, warns := range map[string]bool{
+	for rest, refused := range map[string]bool{
 		"/2?": true, "/2/?": true, "/2/orders/inventory?": true,
 		"?": false, "/0?": false, "/2?db=2&": false, "/orders?": false, "/2/inventory?": false,
 	} {
-		logged.Reset()
 		p, err := OpenPublisher(t.Context(), "redis://127.0.0.1:1"+rest+"max_size=1MiB") // so it doesn't connect
-		if err != nil {
-			t.Fatal(err)
+		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "the option db=2") {
+			t.Errorf("%s: error %v; want a refusal that names the option: %v", rest, err, refused)
 		}
-		if strings.Contains(logged.String(), "db=2") != warns {
-			t.Errorf("%s: the log has %q", rest, &logged)
+		if err != nil {
+			continue
 		}
 		if err := p.Close(t.Context()); err != nil {
 			t.Error(err)

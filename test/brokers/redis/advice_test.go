@@ -209,12 +209,9 @@ func TestAdvice(t *testing.T) {
 				s.URL += "&db=2"
 				s.PublisherURL = strings.Replace(s.PublisherURL, "?", "/2/"+s.Topic+"/inventory?", 1)
 			},
-			In:   brokeradvice.Log,
-			Says: "replace the path with the option db=2",
-			Follow: func(s *site) {
-				s.PublisherURL = servers.Redis(s) + "?db=2"
-				s.Restart()
-			},
+			In:     brokeradvice.Refusal,
+			Says:   "replace the path with the option db=2",
+			Follow: func(s *site) { s.PublisherURL = servers.Redis(s) + "?db=2" },
 		},
 		{
 			Name:   "the server evicts streams",
