@@ -141,7 +141,8 @@
 // doesn't, Kafka's default of 1 MiB is assumed.
 //
 // Keys go to the partitions that Kafka's Java client would choose. Beside producers of other
-// libraries, set PublisherConfig.Partitioner.
+// libraries, set PublisherConfig.Partitioner. Until then, a topic whose keys clearly follow their
+// rule gets no message.
 //
 // A broker accepts or refuses a whole batch. Refused messages are sent again one by one, so
 // that one bad message does not fail the others.
