@@ -19,7 +19,7 @@ import (
 type Publisher struct {
 	// Send publishes m.Payload to m.Topic, and returns nil only when the broker has confirmed
 	// it. attributes has the ID, the other fields and the headers, for [Decode]. If the
-	// broker drops duplicates by an ID, add m.Resend to that one.
+	// broker drops duplicates by an ID, give it adapter.RepeatID(m), and not m.ID.
 	//
 	// An error counts as an outage, so the relay waits and makes no message dead. If the
 	// message is the cause, use yekbar.Permanent, or wrap broker.ErrUnroutable or

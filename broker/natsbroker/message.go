@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker/adapter"
 	"github.com/yekbar-go/yekbar/broker/cloudevents"
 )
 
@@ -149,28 +150,10 @@ func (p *Publisher) encode(m *yekbar.Message) (*nats.Msg, error) {
 		msg.Header[f.Name] = append(msg.Header[f.Name], string(f.Value))
 	}
 
-	if id := p.msgID(m); id != "" {
+	if id := adapter.RepeatID(m); id != "" && !p.config.AcceptRepeats {
 		msg.Header[msgIDHeader] = []string{id}
 	}
 	return msg, nil
-}
-
-// msgID returns the ID by which the server recognises a repeat, or "" for none. The
-// server compares the IDs of a whole stream. So the ID contains the subject: the same
-// event on two subjects is two messages.
-func (p *Publisher) msgID(m *yekbar.Message) string {
-	id, err := m.Identity()
-	if err != nil || p.config.AcceptRepeats {
-		return ""
-	}
-	id = m.Topic + " " + id
-	if m.Resend != "" {
-		id += " " + m.Resend
-	}
-	if headerProblem(yekbar.HeaderField{Name: msgIDHeader, Value: []byte(id)}) != "" {
-		return ""
-	}
-	return id
 }
 
 // headerProblem returns why NATS can't carry a header, or "".

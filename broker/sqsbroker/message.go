@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker/adapter"
 	"github.com/yekbar-go/yekbar/broker/cloudevents"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -203,14 +204,10 @@ func encode(m *yekbar.Message, acceptRepeats bool) (*outgoing, error) {
 		o.group = ownGroup + rand.Text()
 	}
 
-	// SQS drops a message whose deduplication ID it has seen in the last 5 minutes. A message that
-	// is sent again on purpose has a Resend, which gives it another ID.
-	o.deduplicationID = rand.Text()
-	if id, err := m.Identity(); err == nil && !acceptRepeats {
-		if m.Resend != "" {
-			id += " " + m.Resend
-		}
-		o.deduplicationID = validID(id)
+	// SQS drops a message whose deduplication ID it has seen in the last 5 minutes.
+	o.deduplicationID = adapter.RepeatID(m)
+	if o.deduplicationID == "" || acceptRepeats {
+		o.deduplicationID = rand.Text()
 	}
 	return o, nil
 }

@@ -10,7 +10,7 @@ export function identityOf(headers = []) {
   let source = decode(lower.get("ce-source"));
   if (source.includes(" ")) source = lower.get("ce-source");
 
-  // Nats-Msg-Id counts only without ce-id. Yekbar's publisher writes the topic into it, and changes
+  // Nats-Msg-Id counts only without ce-id. Yekbar's publisher writes a hash into it, and changes
   // it when a message is sent again.
   const id = decode(lower.get("ce-id")) || lower.get("nats-msg-id");
   if (!id) throw new Error("the message has neither ce-id nor Nats-Msg-Id");

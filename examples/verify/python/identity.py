@@ -24,7 +24,7 @@ def identity_of(headers):
     if " " in source:
         source = lower["ce-source"]
 
-    # Nats-Msg-Id counts only without ce-id. Yekbar's publisher writes the topic into it, and changes
+    # Nats-Msg-Id counts only without ce-id. Yekbar's publisher writes a hash into it, and changes
     # it when a message is sent again.
     message_id = unquote(lower.get("ce-id", ""), errors="strict") or headers.get("Nats-Msg-Id")
     if not message_id:

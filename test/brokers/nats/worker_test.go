@@ -179,6 +179,32 @@ func TestNewSourceRefusesUnsuitableConsumers(t *testing.T) {
 	}
 }
 
+// Three different messages have one ID, and each is published twice.
+func TestNATSDropsOnlyTrueRepeats(t *testing.T) {
+	s := newSubscription(t, servers.NATS(t), servers.LongLease)
+	p, err := natsbroker.NewPublisher(s.js, natsbroker.PublisherConfig{Stream: s.subject})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		if err := p.Publish(t.Context(), []*yekbar.Message{
+			{ID: "r-1", Topic: s.subject, Type: "placed", Payload: []byte("tea")},
+			{ID: "r-1", Topic: s.subject, Type: "placed", Payload: []byte("milk")},
+			{ID: "r-1", Topic: s.subject, Type: "cancelled", Payload: []byte("tea")},
+		}); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	stream, err := s.js.Stream(t.Context(), s.config.Stream)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if stored := stream.CachedInfo().State.Msgs; stored != 3 {
+		t.Errorf("%d messages are stored, want 3", stored)
+	}
+}
+
 // TestRepeatedPublish publishes repeats: the server drops them by default, and stores them
 // with AcceptRepeats.
 func TestRepeatedPublish(t *testing.T) {

@@ -177,6 +177,28 @@ func TestAcceptRepeats(t *testing.T) {
 	}
 }
 
+// Three different messages have one ID, and each is published twice.
+func TestAFIFOQueueDropsOnlyTrueRepeats(t *testing.T) {
+	t.Parallel()
+	q := newQueue(t, servers.ElasticMQ(t), ".fifo", sqsbroker.QueueConfig{})
+	p, err := sqsbroker.NewPublisher(t.Context(), q.client, sqsbroker.PublisherConfig{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		if err := p.Publish(t.Context(), []*yekbar.Message{
+			{ID: "r-1", Topic: q.name, Type: "placed", Payload: []byte("tea")},
+			{ID: "r-1", Topic: q.name, Type: "placed", Payload: []byte("milk")},
+			{ID: "r-1", Topic: q.name, Type: "cancelled", Payload: []byte("tea")},
+		}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := q.count(t); got != "3+0" {
+		t.Errorf("%s in the queue, want 3+0", got)
+	}
+}
+
 // TestURL opens a source and a publisher from URLs with options.
 func TestURL(t *testing.T) {
 	t.Parallel()

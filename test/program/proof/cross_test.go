@@ -62,8 +62,8 @@ func (c *crossing) send(id, payload string) {
 	for _, source := range []string{"", "eu", "us"} {
 		c.publishTwice(c.url, yekbar.Message{Source: source, ID: id, Payload: []byte(payload)})
 	}
-	// Java's client reads no Nats-Msg-Id beyond ASCII. The examples' README names this option.
-	c.publishTwice(c.url+"?accept_repeats=true", yekbar.Message{Source: "/tea%20shop", ID: id + ` "ü"+5%`, Payload: []byte(payload)})
+	// Java's client reads no header beyond ASCII.
+	c.publishTwice(c.url, yekbar.Message{Source: "/tea%20shop", ID: id + ` "ü"+5%`, Payload: []byte(payload)})
 
 	for _, header := range []nats.Header{
 		{"Nats-Msg-Id": {id + "-foreign"}},

@@ -16,7 +16,7 @@ record Identity(String source, String id) {
       source = first(headers, "ce-source");
     }
 
-    // Nats-Msg-Id counts only without ce-id. Yekbar's publisher writes the topic into it, and
+    // Nats-Msg-Id counts only without ce-id. Yekbar's publisher writes a hash into it, and
     // changes it when a message is sent again.
     String id = decode(first(headers, "ce-id"));
     if (id.isEmpty()) {
