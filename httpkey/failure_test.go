@@ -1,6 +1,7 @@
 package httpkey_test
 
 import (
+	"cmp"
 	"compress/gzip"
 	"encoding/base64"
 	"encoding/binary"
@@ -70,41 +71,103 @@ func TestCallsThatFailWithStatus200(t *testing.T) {
 	}
 }
 
-func TestFailuresInTheBody(t *testing.T) {
+// answering returns a shop whose function answers 200 with a body.
+func answering(t *testing.T, c httpkey.Config, body string) *shop {
+	s := newShop(t, c)
+	s.serve = func(w http.ResponseWriter, _ *http.Request, _ *memstore.Tx) error {
+		_, err := io.WriteString(w, body)
+		return err
+	}
+	return s
+}
+
+const (
+	jsonRPCCall   = `{"jsonrpc":"2.0","method":"pay","id":1}`
+	jsonRPCResult = `{"jsonrpc":"2.0","result":{"error":1},"error":null}`
+	jsonRPCError  = `{"jsonrpc":"2.0","error":{"code":-32000}}`
+	graphQLCall   = `{"query":"mutation { pay }"}`
+	graphQLError  = `{"errors":[{"message":"no"}],"data":null}`
+	soapCall      = `<?xml version="1.0"?><s:Envelope xmlns:s="x"><s:Body><Pay/></s:Body></s:Envelope>`
+	soapFault     = `<s:Envelope xmlns:s="x"><s:Header><a/></s:Header><s:Body><s:Fault/></s:Body></s:Envelope>`
+)
+
+func TestAFailedCallIsRolledBackByDefault(t *testing.T) {
 	t.Parallel()
-	const none, some, all = 0, 1, 2
-	const good, bad = `{"jsonrpc":"2.0","result":{"error":1},"error":null}`, `{"jsonrpc":"2.0","error":{"code":-32000}}`
+	const upload = "--b\r\nContent-Disposition: form-data; name=\"operations\"\r\n\r\n" + graphQLCall + "\r\n--b--\r\n"
 	for _, c := range []struct {
-		failed int
-		body   string
+		query, contentType, request, answer string
+		committed                           bool
 	}{
-		{all, bad},
-		{all, " [" + bad + "," + bad + "]"},
-		{some, "[" + bad + "," + good + "]"},
-		{none, good},
-		{all, `{"errors":[{"message":"no"}],"data":null}`},
-		{all, `{"errors":[{"message":"no","path":["pay"]}],"data":{"pay":null}}`},
-		{some, `{"errors":[{"message":"no","path":["pay"]}],"data":{"pay":null,"order":7}}`},
-		{none, `{"errors":[],"data":null}`},
-		{none, `{"errors":[{"message":"row 3"}],"imported":7}`},
-		{none, `{"errors":[{"message":"row 3"}],"data":{"imported":7}}`},
-		{none, `{"error":"card declined"}`},
-		{all, `<?xml version="1.0" encoding="ISO-8859-1"?><methodResponse><fault/></methodResponse>`},
-		{all, `<s:Envelope xmlns:s="x"><s:Header><a/></s:Header><s:Body><s:Fault/></s:Body></s:Envelope>`},
-		{none, `<Envelope><Body><Report><Fault/></Report></Body></Envelope>`},
-		{none, `</p>`},
-		{none, ``},
+		{request: graphQLCall, answer: graphQLError},
+		{request: graphQLCall, answer: `{"errors":[{"message":"no"}]}`},
+		{request: graphQLCall, answer: `{"errors":[{"message":"no","path":["pay"]}],"data":{"pay":null}}`},
+		{request: `{"query":"# pays\nmutation Pay($n: Int) { pay }"}`, answer: graphQLError},
+		{request: `{"query":"fragment F on Order { id } mutation { pay { ...F } }"}`, answer: graphQLError},
+		{request: `{"extensions":{"persistedQuery":{"version":1}}}`, answer: graphQLError},
+		{request: "[" + graphQLCall + "," + graphQLCall + "]", answer: "[" + graphQLError + "," + graphQLError + "]"},
+		{contentType: "application/graphql", request: `mutation { pay }`, answer: graphQLError},
+		{contentType: "application/x-www-form-urlencoded", request: `query=mutation+%7Bpay%7D`, answer: graphQLError},
+		{contentType: "application/x-www-form-urlencoded", request: graphQLCall, answer: graphQLError},
+		{contentType: "multipart/form-data; boundary=b", request: upload, answer: graphQLError},
+		{query: "?query=mutation%7Bpay%7D", answer: graphQLError},
+		{request: jsonRPCCall, answer: jsonRPCError},
+		{request: "[" + jsonRPCCall + "," + jsonRPCCall + "]", answer: " [" + jsonRPCError + "," + jsonRPCError + "]"},
+		{request: soapCall, answer: soapFault},
+		{contentType: `multipart/related; start-info="application/soap+xml"`, request: "--b", answer: soapFault},
+		{request: `<methodCall/>`, answer: `<?xml version="1.0" encoding="ISO-8859-1"?><methodResponse><fault/></methodResponse>`},
+
+		// The client is told that something took effect, or isn't told that it has failed.
+		{committed: true, request: jsonRPCCall, answer: jsonRPCResult},
+		{committed: true, request: "[" + jsonRPCCall + "," + jsonRPCCall + "]", answer: "[" + jsonRPCError + "," + jsonRPCResult + "]"},
+		{committed: true, request: `[{"jsonrpc":"2.0","method":"notify"},` + jsonRPCCall + "]", answer: "[" + jsonRPCError + "]"},
+		{committed: true, request: graphQLCall, answer: `{"errors":[{"message":"no","path":["pay"]}],"data":{"pay":null,"order":7}}`},
+		{committed: true, request: graphQLCall, answer: `{"errors":[],"data":null}`},
+		{committed: true, request: soapCall, answer: `<Envelope><Body><Report><Fault/></Report></Body></Envelope>`},
+
+		// An ordinary API has an answer with the same members.
+		{committed: true, request: `{"rows":[1,2]}`, answer: graphQLError},
+		{committed: true, request: `{"query":"mutation of tea"}`, answer: graphQLError},
+		{committed: true, request: `{"query":"{\"match\":\"tea\"}"}`, answer: graphQLError},
+		{committed: true, request: `{"method":"card"}`, answer: jsonRPCError},
+		{committed: true, request: `<order/>`, answer: soapFault},
+		{committed: true, answer: graphQLError},
 	} {
-		for _, config := range []httpkey.Config{{}, {Failed: httpkey.FailedCall}} {
-			s := newShop(t, config)
-			s.serve = func(w http.ResponseWriter, _ *http.Request, _ *memstore.Tx) error {
-				_, err := io.WriteString(w, c.body)
-				return err
-			}
-			got, set := s.order("k", "tea"), config.Failed != nil
-			if got.body != c.body || s.stored(1) == (set && c.failed == all) || strings.Contains(s.log.String(), "Config.Failed") != (!set && c.failed != none) {
-				t.Errorf("%s, Failed set is %v: stored is %v, with the answer %v and the log %q", c.body, set, s.stored(1), got, &s.log)
-			}
+		s := answering(t, httpkey.Config{}, c.answer)
+		got := s.post("/orders"+c.query, c.request, "Idempotency-Key: k", "Content-Type: "+cmp.Or(c.contentType, "application/json"))
+		if got.status != http.StatusOK || got.body != c.answer || s.stored(1) != c.committed || s.log.Len() > 0 {
+			t.Errorf("%+v: stored is %v, with the answer %v and the log %q", c, s.stored(1), got, &s.log)
+		}
+	}
+}
+
+func TestFailedReplacesTheDefault(t *testing.T) {
+	t.Parallel()
+	s := answering(t, httpkey.Config{Failed: func(http.Header, []byte) bool { return false }}, graphQLError)
+	s.order("k", graphQLCall)
+	if !s.stored(1) {
+		t.Error("the declined payment is not stored")
+	}
+}
+
+func TestFailedCallLooksOnlyAtTheAnswer(t *testing.T) {
+	t.Parallel()
+	for body, failed := range map[string]bool{
+		jsonRPCError:  true,
+		graphQLError:  true,
+		soapFault:     true,
+		jsonRPCResult: false,
+
+		"[" + jsonRPCError + "," + jsonRPCResult + "]":           false,
+		`{"errors":[{"message":"row 3"}],"imported":7}`:          false,
+		`{"errors":[{"message":"row 3"}],"data":{"imported":7}}`: false,
+		`{"error":"card declined"}`:                              false,
+
+		`</p>`: false,
+		``:     false,
+	} {
+		s := answering(t, httpkey.Config{Failed: httpkey.FailedCall}, body)
+		if got := s.order("k", "tea"); got.body != body || s.stored(1) == failed {
+			t.Errorf("%s: stored is %v, with the answer %v", body, s.stored(1), got)
 		}
 	}
 }

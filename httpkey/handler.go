@@ -26,8 +26,8 @@ import (
 // together with the answer, and then the answer is sent. If the status is 400 or
 // more, the change is rolled back and the answer is sent. If it returns an error,
 // the change is rolled back, and the answer is 500 without the error's text.
-// A failed call of gRPC, gRPC-Web or Connect counts as a status of 400 or more; for other
-// protocols see Config.Failed.
+// A failed call of gRPC, gRPC-Web, Connect, GraphQL, JSON-RPC, SOAP or XML-RPC counts as a
+// status of 400 or more; see Config.Failed.
 //
 // After a deadlock or a lost connection it is called again, with a new w, a new r
 // and a new transaction.
@@ -112,7 +112,8 @@ var errRefused = errors.New("yekbar/httpkey: rolled back, because the answer's s
 //	413  the body is larger than Config.MaxBody
 //	414  method, path and query are longer than 128 KiB
 //	422  the key was used for a request with another path, query or body
-//	500  the HandlerFunc failed, or middleware has read the body
+//	500  the HandlerFunc failed; middleware has read the body; or the result of
+//	     Config.Caller doesn't stand for one client
 //	503  the database is unavailable or busy, or the HandlerFunc took longer than
 //	     Config.Timeout (with Retry-After)
 //
@@ -172,7 +173,7 @@ func (h *Handler[Tx]) call(ctx context.Context, tx Tx, m *yekbar.Message) ([]byt
 	if err != nil {
 		return nil, err
 	}
-	if a.means, err = h.judge(a, m.Topic); err != nil {
+	if a.means, err = h.judge(a, x.request, m.Payload); err != nil {
 		return nil, err
 	}
 	x.answer = a

@@ -45,6 +45,12 @@ func (f *figures) count(m *yekbar.Message, x *exchange, result yekbar.Result, er
 	f.writer.Touch()
 }
 
+// countRefused counts a request that has failed before its transaction, by a mistake of the service.
+func (f *figures) countRefused() {
+	f.failed.Add(1)
+	f.writer.Touch()
+}
+
 // rejected reports whether an error is answered with a status from 400 to 499.
 func rejected(x *exchange, err error) bool {
 	if p := problemOf(err); p != nil {

@@ -37,7 +37,12 @@ func (h *Handler[Tx]) readRequest(w http.ResponseWriter, r *http.Request) (*yekb
 	}
 
 	caller := hang.Result(&h.hangs, hang.Call{Name: "httpkey.Config.Caller", Limit: h.config.Timeout, Log: h.config.Logger}, h.config.Caller, r)
-	h.checkCaller(caller, r)
+	if err := checkCaller(caller, r); err != nil {
+		h.config.Logger.ErrorContext(r.Context(), "a request was refused", "handler", h.consumer.Name(), "pattern", r.Pattern, "error", err)
+		h.figures.countRefused()
+		return nil, failed
+	}
+
 	uri := r.URL.RequestURI()
 	switch {
 	case caller == "":

@@ -1,10 +1,8 @@
 package advice
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"strconv"
@@ -23,6 +21,7 @@ func TestAdviceAboutRequests(t *testing.T) {
 		return steps(deploying(withAPI("checkout", httpkey.Config{Caller: caller})), postOrder)
 	}
 	mended := steps(deploying(withAPI("checkout", byUser)), postOrder, repeatRequest)
+	mendedAndRepeated := steps(func(s *site) { s.deploy(withAPI("checkout", byUser)) }, repeatRequest, repeatRequest)
 	pruningWith := func(prune func(context.Context, int) (int, bool, error)) func(*site) {
 		return func(s *site) {
 			s.down.Store(true)
@@ -43,36 +42,23 @@ func TestAdviceAboutRequests(t *testing.T) {
 		{
 			name:  "the caller is a connection",
 			says:  "Caller returns the client's address and port",
-			in:    lasting,
+			in:    logs,
 			cause: calledBy(func(r *http.Request) string { return r.RemoteAddr }),
-			ways:  ways{"return the user": mended},
+			ways:  ways{"return the user": mendedAndRepeated},
 		},
 		{
 			name:  "the caller is a token",
 			says:  "Caller returns the client's JSON Web Token",
-			in:    lasting,
+			in:    logs,
 			cause: calledBy(func(*http.Request) string { return "Bearer eyJ.e30.c2ln" }),
-			ways:  ways{"return the user": mended},
+			ways:  ways{"return the user": mendedAndRepeated},
 		},
 		{
 			name:  "the caller is nil",
 			says:  "Caller prints a value that is nil",
-			in:    lasting,
+			in:    logs,
 			cause: calledBy(func(r *http.Request) string { return fmt.Sprint(r.Context().Value("user")) }),
-			ways:  ways{"return the user": mended},
-		},
-		{
-			name:  "a failure with the status 200",
-			says:  "a request was committed although its answer reports a failure",
-			in:    lasting,
-			cause: steps(deploying(withAPI("checkout", byUser)), func(s *site) { s.post("/sold-out", "first") }),
-			ways: ways{"FailedCall": func(s *site) {
-				s.deploy(withAPI("checkout", httpkey.Config{Caller: byUser.Caller, Failed: httpkey.FailedCall}))
-				s.post("/sold-out", "second")
-				if s.booked("second") > 0 {
-					s.Error("the failed request was committed")
-				}
-			}},
+			ways:  ways{"return the user": mendedAndRepeated},
 		},
 		{
 			name:  "the name of a consumer",
@@ -115,11 +101,8 @@ func TestAdviceAboutRequests(t *testing.T) {
 // withAPI returns a release that also takes orders by HTTP. A request's key is its order.
 func withAPI(name string, c httpkey.Config) release {
 	return release{more: func(p *pod) {
-		p.api = p.app.Keyed(name, func(w http.ResponseWriter, r *http.Request, tx tx) (err error) {
-			if r.URL.Path == "/sold-out" {
-				_, err = io.WriteString(w, `{"jsonrpc":"2.0","id":1,"error":{"code":1,"message":"sold out"}}`)
-			}
-			return cmp.Or(err, p.book(r.Context(), tx, &yekbar.Message{ID: r.Header.Get("Idempotency-Key")}))
+		p.api = p.app.Keyed(name, func(_ http.ResponseWriter, r *http.Request, tx tx) error {
+			return p.book(r.Context(), tx, &yekbar.Message{ID: r.Header.Get("Idempotency-Key")})
 		}, c)
 	}}
 }
@@ -129,11 +112,9 @@ func postOrder(s *site) {
 	repeatRequest(s)
 }
 
-func repeatRequest(s *site) { s.post("/orders", strconv.Itoa(s.orders)) }
-
-func (s *site) post(path, key string) {
-	r := httptest.NewRequestWithContext(s.Context(), http.MethodPost, path, nil)
-	r.Header.Set("Idempotency-Key", key)
+func repeatRequest(s *site) {
+	r := httptest.NewRequestWithContext(s.Context(), http.MethodPost, "/orders", nil)
+	r.Header.Set("Idempotency-Key", strconv.Itoa(s.orders))
 	s.pods[0].api.ServeHTTP(httptest.NewRecorder(), r)
 	s.pass(moment)
 }
