@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/prune"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/run/gather"
 	"github.com/yekbar-go/yekbar/internal/run/standstill"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
@@ -23,6 +24,9 @@ var (
 // Run deletes keys that are older than Config.Retention, with their answers, until
 // ctx ends. Run it in at least one process; several don't disturb each other.
 // Without it, keys are kept for ever.
+//
+// If a consumer or an effect of another service has the handler's name, its claims and the keys
+// can't be told apart. Run then keeps both for the longer of the two retentions.
 //
 // It also deletes the claims of the consumer NAME/used-keys, 30 days after their keys. They
 // give the effects and outbox messages of a key that comes again new IDs.
@@ -74,9 +78,8 @@ func (h *Handler[Tx]) newPruners() (keys, marks *prune.Pruner) {
 		resting = store
 	}
 
-	keep := h.config.Retention
-	keys = &prune.Pruner{Store: store, Resting: resting, Consumer: h.consumer.Name(), Retention: keep}
-	marks = &prune.Pruner{Store: store, Resting: resting, Consumer: h.marksName(), Retention: max(keep, keep+markRetention)}
+	keys = &prune.Pruner{Store: store, Resting: resting, Consumer: h.consumer.Name()}
+	marks = &prune.Pruner{Store: store, Resting: resting, Consumer: h.marksName()}
 
 	var movedAt time.Time
 	advance := func(ctx context.Context) (mayPrune bool, err error) {
@@ -84,10 +87,18 @@ func (h *Handler[Tx]) newPruners() (keys, marks *prune.Pruner) {
 			h.warnings.Raise(h.config.Logger, slowPruning, "handler", h.consumer.Name(), "error", err)
 		}
 
-		mayPrune = keep != yekbar.KeepForever
 		if time.Since(movedAt) < prune.JustNow {
-			return mayPrune, nil
+			return keys.Retention != yekbar.KeepForever, nil
 		}
+
+		keep, err := h.retentionOfName(ctx)
+		if err != nil {
+			return false, err
+		}
+		keys.Retention = keep
+		marks.Retention = max(keep, keep+markRetention)
+
+		mayPrune = keep != yekbar.KeepForever
 		_, err = store.Watermark(ctx, keys.Consumer, keys.Retention)
 		if err == nil && mayPrune {
 			_, err = store.Watermark(ctx, marks.Consumer, marks.Retention)
@@ -100,6 +111,25 @@ func (h *Handler[Tx]) newPruners() (keys, marks *prune.Pruner) {
 	keys.Advance = advance
 	marks.Advance = advance
 	return keys, marks
+}
+
+// retentionOfName returns how long the claims under the handler's name must be kept. A worker with
+// the same name may start at any time, so its stored retention is read before each move of the
+// watermark.
+func (h *Handler[Tx]) retentionOfName(ctx context.Context) (time.Duration, error) {
+	var stored map[string]settings.Settings
+	err := wait.Insist(ctx, func(ctx context.Context) (err error) {
+		stored, _, err = settings.Read(ctx, h.can.Settings)
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+
+	if worker := stored[h.consumer.Name()]; worker.KeepsLongerThan(h.config.Retention) {
+		return worker.Retention, nil
+	}
+	return h.config.Retention, nil
 }
 
 // An insistingStore repeats a request that gets no answer. Otherwise one connection that has gone

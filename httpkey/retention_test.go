@@ -11,7 +11,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -48,6 +51,38 @@ func TestRunDeletesOldKeys(t *testing.T) {
 		stop()
 		if err := <-ended; err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+// A consumer of another service has the handler's name, and starts later.
+func TestRunKeepsTheClaimsOfAConsumerWithItsName(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := memstore.New()
+		h := must.Get(httpkey.New("shop", store, func(http.ResponseWriter, *http.Request, *memstore.Tx) error { return nil },
+			httpkey.Config{Caller: httpkey.Anyone, Retention: time.Hour, NoMinutes: true}))
+		go func() { _ = h.Run(t.Context()) }() // it fails only with a store that can't prune
+		<-time.After(time.Hour)
+
+		consumer := must.Get(yekbar.NewConsumer("shop", store, func(context.Context, *memstore.Tx, *yekbar.Message) error { return nil },
+			yekbar.Config{Retention: 5 * time.Hour}))
+		source := membroker.New(membroker.Config{}).Source("orders")
+		w := must.Get(worker.New(source, consumer, worker.Config{AllowShortRetention: "a test", Logger: slog.New(slog.DiscardHandler)}))
+		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+		defer stop()
+		must.Succeed(t, w.Run(ctx))
+
+		m := &yekbar.Message{ID: "m-1"}
+		must.Get(consumer.Process(t.Context(), m))
+		for _, step := range []struct {
+			pause time.Duration
+			want  yekbar.Outcome
+		}{{4 * time.Hour, yekbar.Duplicate}, {2 * time.Hour, yekbar.Applied}} {
+			<-time.After(step.pause)
+			if got := must.Get(consumer.Process(t.Context(), m)).Outcome; got != step.want {
+				t.Errorf("after another %v, a copy is %v, want %v", step.pause, got, step.want)
+			}
 		}
 	})
 }
