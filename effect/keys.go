@@ -1,56 +1,78 @@
 package effect
 
 import (
-	"crypto/sha256"
-	"sync"
+	"context"
+	"errors"
+	"slices"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/parts/chosenids"
+	"github.com/yekbar-go/yekbar/internal/run/hang"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
 
-// keptKeys is how many keys sentKeys remembers. When it is full, it forgets all of them.
-const keptKeys = 1000
+var errSharedKey = errors.New("two different calls have the same idempotency key, so the destination would ignore the second: " +
+	"let effect.Config.Key return another key for each call, or remove it")
 
-// sentKeys remembers the latest calls of this process, by their keys.
-type sentKeys struct {
-	mu    sync.Mutex
-	calls map[string]sentCall
-}
-
-type sentCall struct {
-	id      string
-	payload [sha256.Size]byte
-}
-
-// swap remembers a call, and returns the previous call with the same key.
-func (s *sentKeys) swap(key string, c sentCall) (last sentCall, ok bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	last, ok = s.calls[key]
-	if s.calls == nil || len(s.calls) >= keptKeys {
-		s.calls = map[string]sentCall{}
-	}
-	s.calls[key] = c
-	return last, ok
-}
-
-// checkKey warns if Config.Key gave one key to different calls.
-func (p *performer[Tx]) checkKey(c *Call) {
-	if p.effect.config.Key == nil {
-		return
+// newKey returns the idempotency key for m, whose claim is claim.
+func (e *Effect[Tx]) newKey(ctx context.Context, session yekbar.Session, installation string, claim yekbar.Claim, m *yekbar.Message) (string, error) {
+	if e.config.Key == nil {
+		return messageids.Derive("effect key", installation, e.Name(), claim.MessageID), nil
 	}
 
-	this := sentCall{id: c.ID, payload: sha256.Sum256(c.Payload)}
-	last, ok := p.effect.sent.swap(c.Key, this)
-	if !ok {
-		return
+	key := hang.Result(&e.hangs, e.describeCall("effect.Config.Key", m), e.config.Key, m)
+	if key == "" {
+		return "", errors.New("Config.Key returned no key")
+	}
+	if err := checkKey(ctx, session, claim, m, key); err != nil {
+		return "", err
+	}
+	return key, checkBorrowedKey(ctx, session, claim, key)
+}
+
+// checkKey refuses a key that Config.Key has given to another call.
+func checkKey(ctx context.Context, session yekbar.Session, claim yekbar.Claim, m *yekbar.Message, key string) error {
+	fingerprint := claim.Fingerprint
+	if len(fingerprint) == 0 {
+		fingerprint = m.Fingerprint()
+	}
+	identity := chosenids.HashOf(claim.MessageID)
+	id := chosenids.HashOf(m.ID)
+	content := chosenids.HashOf(m.Type, string(fingerprint))
+
+	stored, _, err := firstUse(ctx, session, claim, useOfKey, key, slices.Concat(identity[:], id[:], content[:]))
+	if err != nil {
+		return err
+	}
+	first := chosenids.Split(stored)
+	firstIdentity, firstID, firstContent := first[0], first[1], first[2]
+	if firstIdentity == identity {
+		return nil
 	}
 
-	// Both ID and payload must differ. Two effects with the same payload may share a key on
-	// purpose, and a person may have corrected one effect's payload.
-	if last.id != this.id && last.payload != this.payload {
-		p.warnings.Saw(p.log, yekbar.Warning{
-			Text: "two different calls have the same idempotency key, so the destination may ignore the second",
-			Mend: "let effect.Config.Key return another key for each call, and look for both calls at the destination",
-		}, "message", this.id, "other_message", last.id)
+	// Two effects with the same content may share a key on purpose. But if they differ only in their
+	// source or their scope, then Config.Key has overlooked that.
+	if firstContent == content && firstID != id {
+		return nil
 	}
+	return yekbar.Permanent(errSharedKey)
 }
+
+// checkBorrowedKey refuses a key that is the ID of the handler's message, if the handler of another
+// message has used it. The two calls may well have the same content.
+func checkBorrowedKey(ctx context.Context, session yekbar.Session, claim yekbar.Claim, key string) error {
+	cause, inHandler := handlerOf(ctx)
+	if !inHandler || key != cause.Message.ID {
+		return nil
+	}
+
+	author := chosenids.AuthorOf(cause)
+	first, _, err := firstUse(ctx, session, claim, useOfBorrowedKey, key, author.Bytes())
+	if err == nil && !chosenids.ReadAuthor(first).Is(author) {
+		return yekbar.Permanent(errSharedKey)
+	}
+	return err
+}
+
+// sentKeys has the authors of IDs that contain m.ID; see borrowed.go.
+type sentKeys = chosenids.Recent[chosenids.Author]

@@ -2,12 +2,13 @@ package yekbartest
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/parts/chosenids"
 )
 
 // This file finds a handler that builds the IDs of its outputs from m.ID.
@@ -16,8 +17,12 @@ const borrowsID = "The handler builds that ID from m.ID. But m.ID lacks the Clou
 	"So several messages get one effect. Leave the ID empty, and Yekbar derives it."
 
 // sharesOutputID reports whether the consumer has seen two samples that give their outputs one ID.
-func (r *trial[Tx]) sharesOutputID() bool {
-	return slices.ContainsFunc(r.process.Warnings(), func(w yekbar.Warning) bool { return w.Mend == messageids.LeaveEmpty })
+// err is the error of the last sample.
+func (r *trial[Tx]) sharesOutputID(err error) bool {
+	if errors.Is(err, chosenids.ErrBorrowed) {
+		return true
+	}
+	return slices.ContainsFunc(r.process.Warnings(), func(w yekbar.Warning) bool { return w.Mend == chosenids.LeaveEmpty })
 }
 
 // checkEmptyID looks for an output whose ID is a constant and an empty m.ID. It applies the samples

@@ -99,7 +99,7 @@ func (r *trial[Tx]) withoutFaults() error {
 		switch {
 		case errors.Is(err, yekbar.ErrOutside):
 			return r.failure(r.describe(m)+" used the pool", writesOutside)
-		case r.sharesOutputID():
+		case r.sharesOutputID(err):
 			return r.failure(r.describe(m)+" gave an effect or an outbox message the ID of an earlier one", borrowsID)
 		case err != nil:
 			return r.failure(fmt.Sprintf("%s failed: %v", r.describe(m), err), r.check.likely)

@@ -89,6 +89,59 @@ func (s *txSession) AddOutbox(ctx context.Context, a outbox.Addition) error {
 	return nil
 }
 
+// FindAdded implements outbox.Session.
+func (s *txSession) FindAdded(ctx context.Context, m *yekbar.Message) ([]*yekbar.Message, error) {
+	defer s.ownRole(ctx)()
+	found, err := s.queryAdded(ctx, m)
+	if err != nil {
+		return nil, s.failed("look for an ID in the outbox", schema.OutboxMessages, err)
+	}
+	return found, nil
+}
+
+func (s *txSession) queryAdded(ctx context.Context, m *yekbar.Message) ([]*yekbar.Message, error) {
+	d := s.store.sql
+	text := query.Clauses(
+		"SELECT event_type, event_subject, ordering_key, "+d.Bytes("payload"),
+		"FROM "+d.Table(schema.OutboxMessages),
+		"WHERE (state = 'waiting' OR state = 'scheduled') AND topic = ? AND event_source = ? AND event_id = ?",
+	)
+	rows, err := s.tx.QueryContext(private(ctx), d.Rebind(text), schema.EncodeText(m.Topic), schema.EncodeText(m.Source), schema.EncodeText(m.ID))
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+
+	var found []*yekbar.Message
+	for rows.Next() {
+		added, err := scanAdded(rows)
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, added)
+	}
+	return found, rows.Err()
+}
+
+// scanAdded scans a row of queryAdded.
+func scanAdded(rows *sql.Rows) (*yekbar.Message, error) {
+	m := &yekbar.Message{}
+	if err := rows.Scan(&m.Type, &m.Subject, &m.OrderingKey, &m.Payload); err != nil {
+		return nil, err
+	}
+	for _, text := range []*string{&m.Type, &m.Subject, &m.OrderingKey} {
+		decoded, err := schema.DecodeText(*text)
+		if err != nil {
+			return nil, err
+		}
+		*text = decoded
+	}
+	return m, nil
+}
+
+// Transaction implements outbox.Session.
+func (s *txSession) Transaction() any { return s.tx }
+
 // ringAfterCommit lets the store's transaction ring the bell after COMMIT. If the
 // caller began the transaction, the caller has to ring it: see OutboxAdded.
 func (s *txSession) ringAfterCommit() {

@@ -16,6 +16,7 @@ func outboxChecks[Tx any]() []check[Tx] {
 	return []check[Tx]{
 		{name: "outbox: messages are added if, and only if, the transaction commits", run: outboxCommits[Tx], single: true},
 		{name: "outbox: messages in a transaction that the store did not begin", run: outboxForeign[Tx], single: true},
+		{name: "outbox: a transaction can't give one ID to two messages", run: outboxReusedID[Tx], single: true},
 		{name: "outbox: a message comes back unchanged", run: outboxWhole[Tx]},
 		{name: "outbox: a message may have any time", run: outboxTimes[Tx]},
 		{name: "outbox: a lower position that commits later is found", run: outboxLate[Tx]},
@@ -169,6 +170,53 @@ func outboxForeign[Tx any](e *env[Tx]) {
 		}
 	}
 	e.wantWaiting("a", "b")
+}
+
+func outboxReusedID[Tx any](e *env[Tx]) {
+	e.backend()
+	box, err := outbox.New(e.Store, outbox.Config{})
+	if err != nil {
+		e.Fatalf("outbox.New: %v", err)
+	}
+
+	first := func() *yekbar.Message {
+		return &yekbar.Message{ID: "é", Topic: "orders.\xff", Type: "placed\x00", Subject: "s", OrderingKey: "k"}
+	}
+	addBoth := func(ctx context.Context, tx Tx, _ []int) error {
+		if err := box.Add(ctx, tx, first()); err != nil {
+			return err
+		}
+
+		// Add compares with what it finds. If that differed, a message would pass for another one.
+		session, err := e.Store.Bind(tx)
+		if err != nil {
+			return err
+		}
+		found, err := session.(outbox.Session).FindAdded(ctx, first())
+		if err != nil {
+			return err
+		}
+		if want := first(); len(found) != 1 || found[0].Type != want.Type || found[0].Subject != want.Subject || found[0].OrderingKey != want.OrderingKey || len(found[0].Payload) > 0 {
+			e.Errorf("FindAdded returns %+v, want only %+v", found, want)
+		}
+
+		other := first()
+		other.Payload = []byte("milk")
+		if err := box.Add(ctx, tx, other); !yekbar.IsPermanent(err) {
+			e.Errorf("another message with the same ID got the error %v, want a permanent one", err)
+		}
+		return nil
+	}
+
+	e.inUsers(false, func(tx Tx, _ yekbar.Session) {
+		if err := addBoth(e.ctx, tx, nil); err != nil {
+			e.Fatalf("in a transaction that the store did not begin: %v", err)
+		}
+	})
+	if _, err := e.Store.Attempt(e.ctx, e.claimBy("sender", "m-1"), addBoth); err != nil {
+		e.Fatalf("Attempt: %v", err)
+	}
+	e.wantWaiting("é")
 }
 
 func outboxWhole[Tx any](e *env[Tx]) {

@@ -18,6 +18,7 @@ type mailer struct {
 	outbox.Session
 	add          func(ctx context.Context, s outbox.Session, a outbox.Addition) error
 	installation func() string
+	forgetful    bool // it takes each session for another transaction
 }
 
 func (m mailer) AddOutbox(ctx context.Context, a outbox.Addition) error {
@@ -32,6 +33,13 @@ func (m mailer) Installation(ctx context.Context) (string, error) {
 		return m.installation(), nil
 	}
 	return m.Session.Installation(ctx)
+}
+
+func (m mailer) Transaction() any {
+	if m.forgetful {
+		return new(int)
+	}
+	return m.Session.Transaction()
 }
 
 // mails makes a twist of who adds.
@@ -99,6 +107,8 @@ var outboxTwins = []twin{
 				return errors.Join(s.(outbox.Session).AddOutbox(ctx, a), t.Commit(ctx))
 			}
 		})},
+	{"doesn't know a transaction again", []string{"outbox: a transaction can't give one ID to two messages"},
+		mails(func(_ *right, m *mailer) { m.forgetful = true })},
 	{"rings another bell", []string{"outbox: a commit with messages rings the bell"},
 		posts(func(_ *right, p *post) { p.bell = &outbox.Bell{} })},
 	{"sends at once what has a time", []string{"outbox: a scheduled message waits until its time"},

@@ -20,13 +20,19 @@ func TestAdviceAboutEffects(t *testing.T) {
 		{
 			name: "one key for all calls",
 			says: "two different calls have the same idempotency key",
-			in:   lasting,
+			in:   logs,
 			cause: func(s *site) {
-				deploying(release{charges: effect.Config{Key: func(*yekbar.Message) string { return "shop" }}})(s)
-				planTip(s)
-				s.pass(moment)
+				s.publishFromTwoShops("a")
+				r := s.chargingOtherShops(func(m *yekbar.Message) *yekbar.Message { return &yekbar.Message{ID: m.ID, Source: m.Source} })
+				r.charges.Key = func(m *yekbar.Message) string { return m.ID }
+				s.deploy(r)
 			},
-			ways: ways{"a key for each": deploying(release{charges: effect.Config{Key: func(m *yekbar.Message) string { return m.ID }}})},
+			ways: ways{
+				"a key for each": steps(changing(func(r *release) {
+					r.charges.Key = func(m *yekbar.Message) string { return m.Source + " " + m.ID }
+				}), replayDead),
+				"remove it": steps(changing(func(r *release) { r.charges.Key = nil }), replayDead),
+			},
 		},
 		{
 			name: "the provider asks for a pause",
@@ -51,18 +57,23 @@ func TestAdviceAboutEffects(t *testing.T) {
 		},
 		{
 			name: "the ID is that of the message",
-			says: "a new message has planned an effect whose ID another message has already used",
+			says: "its ID is that of the handler's message, and another message has already used it",
+			in:   logs,
+			cause: func(s *site) {
+				s.publishFromTwoShops("a")
+				s.deploy(s.chargingOtherShops(func(m *yekbar.Message) *yekbar.Message { return &yekbar.Message{ID: m.ID} }))
+			},
+			ways: ways{"leave it empty": steps(leaveEffectIDEmpty, replayDead)},
+		},
+		{
+			name: "the ID contains that of the message",
+			says: "two messages with the same ID have planned an effect whose ID contains theirs",
 			in:   lasting,
 			cause: func(s *site) {
 				s.publishFromTwoShops("a")
-				s.deploy(release{})
+				s.deploy(s.chargingOtherShops(func(m *yekbar.Message) *yekbar.Message { return &yekbar.Message{ID: "charge-" + m.ID} }))
 			},
-			ways: ways{"leave it empty": func(s *site) {
-				s.deploy(release{handler: forOtherShops(func(ctx context.Context, tx tx, _ *yekbar.Message) error {
-					return s.pods[0].charges.Plan(ctx, tx, &yekbar.Message{})
-				})})
-				s.publishFromTwoShops("b")
-			}},
+			ways: ways{"leave it empty": leaveEffectIDEmpty},
 		},
 		{
 			name:  "calls that were not made got no answer",
@@ -158,6 +169,23 @@ func (declining) RoundTrip(*http.Request) (*http.Response, error) {
 	answer := httptest.NewRecorder()
 	answer.WriteHeader(http.StatusConflict)
 	return answer.Result(), nil
+}
+
+// chargingOtherShops returns a release that plans a charge for each message of another shop.
+func (s *site) chargingOtherShops(charge func(*yekbar.Message) *yekbar.Message) release {
+	return release{handler: forOtherShops(func(ctx context.Context, tx tx, m *yekbar.Message) error {
+		return s.pods[0].charges.Plan(ctx, tx, charge(m))
+	})}
+}
+
+func replayDead(s *site) {
+	plan, err := s.operator().PlanReplay(s.Context(), operate.Choice{Consumer: "stock", All: true}, operate.ReplayOptions{})
+	apply(s, plan, err)
+}
+
+func leaveEffectIDEmpty(s *site) {
+	s.deploy(s.chargingOtherShops(func(*yekbar.Message) *yekbar.Message { return &yekbar.Message{} }))
+	s.publishFromTwoShops("b")
 }
 
 // publishFromTwoShops publishes two messages that differ only in their source.

@@ -90,11 +90,61 @@ func TestAdviceAboutTheOutbox(t *testing.T) {
 		},
 		{
 			name: "the ID is that of the message",
-			says: "two messages have added outbox messages with the same ID",
-			in:   lasting,
+			says: "its ID is that of the handler's message, and another message has already used it",
+			in:   logs,
 			cause: func(s *site) {
 				s.publishFromTwoShops("a")
 				s.deploy(s.invoicing(func(m *yekbar.Message) string { return m.ID }))
+			},
+			ways: ways{"leave it empty": func(s *site) {
+				s.deploy(s.invoicing(func(*yekbar.Message) string { return "" }))
+				replayDead(s)
+				wantInvoices(2)(s)
+			}},
+		},
+		{
+			name: "one ID for two messages of a transaction",
+			says: "this transaction has already added another message with the ID",
+			in:   logs,
+			cause: func(s *site) {
+				s.publish(&yekbar.Message{Source: "east", ID: "a", Topic: "orders"})
+				s.deploy(s.invoicingTwice("r-1", "r-1"))
+			},
+			ways: ways{"a suffix": func(s *site) {
+				s.deploy(s.invoicingTwice("r-1/tea", "r-1/milk"))
+				replayDead(s)
+				wantInvoices(2)(s)
+			}},
+		},
+		{
+			name: "two consumers add one ID",
+			says: "without a source, so the receiver would apply it twice",
+			in:   logs,
+			cause: func(s *site) {
+				must.Get(s.pricing().Process(s.Context(), &yekbar.Message{ID: "a"}))
+				s.publish(&yekbar.Message{Source: "east", ID: "a", Topic: "orders"})
+				s.deploy(s.invoicing(func(*yekbar.Message) string { return "priced/S1" }))
+			},
+			ways: ways{
+				"Config.Source": func(s *site) {
+					s.deploy(s.sending(outbox.Config{Source: "prices"}, func(*yekbar.Message) []*yekbar.Message { return priced("") }))
+					replayDead(s)
+					wantInvoices(2)(s) // the receiver sees one message and its copy
+				},
+				"Message.Source": func(s *site) {
+					s.deploy(s.sending(outbox.Config{}, func(*yekbar.Message) []*yekbar.Message { return priced("stock") }))
+					replayDead(s)
+					wantInvoices(2)(s)
+				},
+			},
+		},
+		{
+			name: "the ID contains that of the message",
+			says: "two messages with the same ID have added an outbox message whose ID contains theirs",
+			in:   lasting,
+			cause: func(s *site) {
+				s.publishFromTwoShops("a")
+				s.deploy(s.invoicing(func(m *yekbar.Message) string { return "invoice-" + m.ID }))
 			},
 			ways: ways{"leave it empty": func(s *site) {
 				s.deploy(s.invoicing(func(*yekbar.Message) string { return "" }))
@@ -137,12 +187,41 @@ func relayTo(b *membroker.Broker, c outbox.RelayConfig) release {
 
 // invoicing returns a release that sends an invoice for each message of another shop.
 func (s *site) invoicing(id func(*yekbar.Message) string) release {
-	box := must.Get(outbox.New(s.store, outbox.Config{}))
+	return s.sending(outbox.Config{}, func(m *yekbar.Message) []*yekbar.Message {
+		return []*yekbar.Message{{ID: id(m), Topic: "invoices"}}
+	})
+}
+
+// invoicingTwice is invoicing with two different invoices.
+func (s *site) invoicingTwice(teaID, milkID string) release {
+	return s.sending(outbox.Config{}, func(*yekbar.Message) []*yekbar.Message {
+		return []*yekbar.Message{
+			{ID: teaID, Topic: "invoices", Payload: []byte("tea")},
+			{ID: milkID, Topic: "invoices", Payload: []byte("milk")},
+		}
+	})
+}
+
+// sending returns a release that adds messages for each message of another shop.
+func (s *site) sending(c outbox.Config, messages func(*yekbar.Message) []*yekbar.Message) release {
+	box := must.Get(outbox.New(s.store, c))
 	r := relayTo(s.invoices, outbox.RelayConfig{})
 	r.handler = forOtherShops(func(ctx context.Context, tx tx, m *yekbar.Message) error {
-		return box.Add(ctx, tx, &yekbar.Message{ID: id(m), Topic: "invoices"})
+		return box.Add(ctx, tx, messages(m)...)
 	})
 	return r
+}
+
+func priced(source string) []*yekbar.Message {
+	return []*yekbar.Message{{ID: "priced/S1", Source: source, Topic: "invoices"}}
+}
+
+// pricing returns a second consumer that adds the message of priced.
+func (s *site) pricing() consumer {
+	box := must.Get(outbox.New(s.store, outbox.Config{}))
+	return must.Get(yekbar.NewConsumer("prices", s.store, func(ctx context.Context, tx tx, _ *yekbar.Message) error {
+		return box.Add(ctx, tx, priced("")...)
+	}, yekbar.Config{}))
 }
 
 func addInvoice(s *site) {
