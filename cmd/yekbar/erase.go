@@ -68,7 +68,7 @@ func (expireCommand) Help() string {
 
 The audit log still says who did what, but a discarded message without its copy can't be restored, although the console still offers that. An expired dead message is never applied. Its claim stays, so a late copy is still a duplicate.
 
-Dead messages never expire if they may have taken effect, block their ordering key, or are in the outbox. yekbar dead restore sets a message's age back to zero.
+Dead messages never expire if they may have taken effect or are in the outbox, nor while other messages wait behind them. yekbar dead restore sets a message's age back to zero.
 
 In times, m means minutes; a month is 30d.
 

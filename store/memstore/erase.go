@@ -132,7 +132,16 @@ func (s eraser) ExpireCopies(_ context.Context, step erasure.Step) (ids []int64,
 func (s eraser) ExpireDead(_ context.Context, step erasure.Step) (positions []int64, _ error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, h := range s.heldInOrder() {
+
+	held := s.heldInOrder()
+	lastWaiting := map[string]int64{} // the position of each ordering key's last parked message
+	for _, h := range held {
+		if h.Consumer == step.Consumer && h.Ordered && h.State == yekbar.StateParked {
+			lastWaiting[h.Message.OrderingKey] = h.Position
+		}
+	}
+
+	for _, h := range held {
 		k := claimKey{h.Consumer, h.MessageID}
 		broughtBack := func(e yekbar.AuditEntry) bool {
 			return s.keyOf(e) == k && audit.Of(e.Action).BringsBack && s.now().Sub(e.At) <= step.Age
@@ -140,7 +149,8 @@ func (s eraser) ExpireDead(_ context.Context, step erasure.Step) (positions []in
 		switch calls := s.effects[k]; {
 		case len(positions) == step.Limit, h.Position <= step.After, h.Consumer != step.Consumer, h.State != yekbar.StateDead:
 		case s.now().Sub(h.At) <= step.Age, slices.ContainsFunc(s.audit, broughtBack):
-		case h.Ordered, !reasons.Of(h.Reason).MayExpire, calls.Unclear() > 0, calls.Answer != nil:
+		case h.Ordered && lastWaiting[h.Message.OrderingKey] > h.Position:
+		case !reasons.Of(h.Reason).MayExpire, calls.Unclear() > 0, calls.Answer != nil:
 		default:
 			positions = append(positions, h.Position)
 			if !step.DryRun {

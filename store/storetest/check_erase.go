@@ -19,7 +19,7 @@ func eraseChecks[Tx any]() []check[Tx] {
 		{name: "erasing waits for a running attempt", run: eraseInFlight[Tx]},
 		{name: "erasing a row of the outbox lets its key go on", run: eraseOutbox[Tx]},
 		{name: "old copies expire, and their entries stay", run: expireCopies[Tx], single: true},
-		{name: "dead messages expire unless they may have taken effect or hold a key", run: expireDead[Tx], single: true},
+		{name: "dead messages expire unless they may have taken effect, or others wait behind them", run: expireDead[Tx], single: true},
 	}
 }
 
@@ -212,15 +212,16 @@ func expireDead[Tx any](e *env[Tx]) {
 		e.holdNew(reason, yekbar.StateDead, reason)
 	}
 	e.bury("holds", ofKey("k"))
-	e.park("parked", time.Hour)
+	e.park("parked", time.Hour, ofKey("k"))
 	e.mustPlan("m-1", planned("answered"))
 	e.beginCall("answered", 0, true)
 	e.done("SetAnswer", func() error { return e.effects().SetAnswer(e.ctx, suite, "answered", []byte("paid")) })
 	e.bury("answered")
 	e.buryAndDiscard("restored")
-	e.bury("old")
+	e.park("in front", time.Hour, ofKey("other"))
+	e.bury("old", ofKey("other")) // it holds its key, but nothing waits behind it
 	e.later(2 * time.Hour)
-	e.bury("young")
+	e.bury("young", ofKey("other"))
 	e.done("Restore", func() error { return optional[yekbar.RestoreStore](e).Restore(e.ctx, suite, "restored", someone) })
 
 	e.expire(erasure.Expiry{Consumer: "another", Dead: time.Hour}, 0)
@@ -229,5 +230,5 @@ func expireDead[Tx any](e *env[Tx]) {
 	e.wantActions("discard restored", "restore restored", "discard old", "expire old")
 	e.later(2 * time.Hour)
 	e.expire(erasure.Expiry{Consumer: suite, Dead: time.Hour}, 2)
-	e.wantHeld(7)
+	e.wantHeld(8)
 }
