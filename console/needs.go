@@ -93,6 +93,15 @@ func (v *visit) needsOf(r row) []need {
 		}
 	}
 
+	if waiting := r.Waiting(); waiting.N > 0 {
+		all = append(all, need{
+			rank: rankDead, Class: "wait", Icon: "clock",
+			Title:  v.t("{0} message of {1} waits behind a dead letter|{0} messages of {1} wait behind a dead letter", waiting, r.Name),
+			Text:   v.t("They have its ordering key, and go on when you have dealt with it."),
+			button: v.toDead(r),
+		})
+	}
+
 	if r.Unknown > 0 {
 		all = append(all, need{
 			rank: rankUnknown, Class: "doubt", Icon: "ask",
@@ -171,6 +180,14 @@ func (v *visit) progressNeeds(r row) []need {
 
 func (v *visit) toParked(r row) button {
 	return button{v.s("See why they fail"), href("failures", "state", "parked", "consumer", r.Name)}
+}
+
+// toDead leads to the dead letters of a row. Unknown effects have a page of their own.
+func (v *visit) toDead(r row) button {
+	if r.Unknown > 0 && r.Unknown == r.Dead {
+		return button{v.s("Decide"), v.firstUnknown(r.Name)}
+	}
+	return button{v.s("See the causes"), href("failures", "consumer", r.Name)}
 }
 
 // explainSelfPause returns the text about a row that has paused itself. began is zero unless the

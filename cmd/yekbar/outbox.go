@@ -205,7 +205,7 @@ func (outboxStatsCommand) Help() string {
     dead          messages that need a person's decision
     relays        relays that run
 
-JSON: waiting, scheduled, dead, held_keys, oldest_seconds, relays.
+JSON: waiting, scheduled, dead, held_keys, oldest_seconds, relays; behind_dead, if messages wait behind a dead letter.
 
 Examples:
 

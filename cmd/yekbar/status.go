@@ -35,6 +35,8 @@ With a consumer's name, its workers are listed. A stopped worker has ended clean
 
 Without --exact, counts stop at 100000, and a + says that there are more. Reasons and OLDEST then come from the first 10000 parked and dead messages; a + marks them too.
 
+A line says how many messages wait behind a dead letter of their ordering key, if any do. They go on when you replay or discard that dead letter.
+
 PAUSED ITSELF means that every message fails. The consumer then tries one message at a time and counts no attempts, until one succeeds. NO PROGRESS means that messages wait, attempts fail, and none has succeeded for five minutes; for an effect, two. Both come with the last error of a parked message.
 
 "scaled to zero" means that the last worker had Config.ScalesToZero, and that no parked message is overdue.
@@ -45,7 +47,7 @@ MISSING names messages that a broker has lost, with the partition and the offset
 
 More lines show the effects (planned calls to other systems), and the outbox if it was ever used. Ages are measured with the database's clock.
 
-JSON: now, consumers[]: consumer, subscription, parked, dead, reasons{}, oldest_parked_at, last_applied_at (with --applied), watermark, worker_seen_at, paused{by, reason, at} or null, self_paused{reason, reported_at, last_error} or null, stalled{since, last_error} with NO PROGRESS, scaled_to_zero if it is true, figures{running, per_minute, duplicates_per_minute, failed_per_minute, lag_seconds, workers[]{id, host, release, state, state_since, problems[], started_at, seen_at, per_minute, lag_seconds}, releases[]{name, at}} or null; effects{unknown, failed, parked, oldest_parked_at}, or null if there are none; outbox{waiting, scheduled, dead, held_keys, oldest_seconds, relays}, or null if it was never used; relays, like figures; no_figures, if they could not be read; losses[]{consumer, partition, log, from, to (the offset after the last), cause, more, found_at, text, mend}, if there are any; restore_alarm{consumer, found_at, text, mend} with CLAIMS LOST. A rate or a lag that is unknown is null. Beside a count that has stopped, more_parked, more_dead, more_waiting, more_scheduled or more_held_keys is true. If sampled is true, reasons{} and oldest_parked_at come from the first 10000.
+JSON: now, consumers[]: consumer, subscription, parked, dead, reasons{}, oldest_parked_at, last_applied_at (with --applied), watermark, worker_seen_at, paused{by, reason, at} or null, self_paused{reason, reported_at, last_error} or null, stalled{since, last_error} with NO PROGRESS, scaled_to_zero if it is true, figures{running, per_minute, duplicates_per_minute, failed_per_minute, lag_seconds, workers[]{id, host, release, state, state_since, problems[], started_at, seen_at, per_minute, lag_seconds}, releases[]{name, at}} or null; effects{unknown, failed, parked, oldest_parked_at}, or null if there are none; outbox{waiting, scheduled, dead, held_keys, oldest_seconds, relays}, or null if it was never used; relays, like figures; no_figures, if they could not be read; losses[]{consumer, partition, log, from, to (the offset after the last), cause, more, found_at, text, mend}, if there are any; restore_alarm{consumer, found_at, text, mend} with CLAIMS LOST. A rate or a lag that is unknown is null. A consumer and the outbox also have behind_dead, unless it is 0. Beside a count that has stopped, more_parked, more_dead, more_behind_dead, more_waiting, more_scheduled or more_held_keys is true. If sampled is true, reasons{} and oldest_parked_at come from the first 10000.
 
 Examples:
 

@@ -136,6 +136,8 @@ type OutboxStats struct {
 	MoreScheduled bool `json:"more_scheduled,omitempty"`
 	MoreDead      bool `json:"more_dead,omitempty"`
 	MoreHeldKeys  bool `json:"more_held_keys,omitempty"`
+
+	Blocked // CountOutbox leaves it out
 }
 
 // Stuck reports whether messages wait although no relay runs.
@@ -147,7 +149,7 @@ func (o *Operator) OutboxStats(ctx context.Context) (OutboxStats, error) {
 	if err != nil {
 		return OutboxStats{}, err
 	}
-	return CountOutbox(ctx, q, 0)
+	return countOutbox(ctx, q, 0, 0)
 }
 
 // CountOutbox stops each count at limit, if the queue can. A limit of 0 is none.
@@ -163,6 +165,7 @@ func CountOutbox(ctx context.Context, q outbox.Queue, limit int64) (OutboxStats,
 	return OutboxStats{
 		min(s.Waiting, limit), min(s.Scheduled, limit), min(s.Dead, limit), min(s.HeldKeys, limit), Seconds(s.Oldest), s.Relays,
 		s.Waiting > limit, s.Scheduled > limit, s.Dead > limit, s.HeldKeys > limit,
+		Blocked{},
 	}, err
 }
 

@@ -92,6 +92,9 @@ func (p *Printer) outboxAdvice(s operate.OutboxStats) {
 	if s.Stuck() {
 		p.warn("no relay runs, so nothing is sent: run yekbar relay --to URL, or outbox.Relay in one of your programs")
 	}
+	if s.BehindDead > 0 {
+		p.Say("outbox: %s", behindDead(s.Blocked))
+	}
 	if s.Dead > 0 {
 		p.next("why did they die?", operate.Run("outbox list").Set("--state", "dead"))
 	}

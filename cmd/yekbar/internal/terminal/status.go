@@ -108,10 +108,19 @@ func (p *Printer) consumers(now time.Time, all []*operate.Consumer, applied bool
 		p.Say("%s", strings.TrimRight(line+row[len(row)-1], " "))
 	}
 	for _, c := range all {
+		if c.BehindDead > 0 {
+			p.Say("%s: %s", words.Safe(c.Name), behindDead(c.Blocked))
+		}
 		if text := lastErrorOf(c); text != "" {
 			p.Say("last error of %s: %s", words.Safe(c.Name), words.Safe(text))
 		}
 	}
+}
+
+// behindDead says how many messages wait behind a dead letter.
+func behindDead(b operate.Blocked) string {
+	waits := words.Form(b.BehindDead, "message waits", "messages wait")
+	return words.Count(b.BehindDead, b.MoreBehindDead) + " " + waits + " behind a dead letter"
 }
 
 // lastErrorOf returns the error that keeps a consumer from advancing, or "".
@@ -169,6 +178,9 @@ func (p *Printer) consumer(now time.Time, c *operate.Consumer, applied bool) {
 		f.add("oldest parked", oldest)
 	}
 	f.add("dead", words.Count(c.Dead, c.MoreDead))
+	if c.BehindDead > 0 {
+		f.add("blocked", behindDead(c.Blocked))
+	}
 	var reasons []string
 	for _, r := range slices.Sorted(maps.Keys(c.Reasons)) {
 		reasons = append(reasons, r+" "+words.Count(c.Reasons[r], c.Sampled))

@@ -1,0 +1,116 @@
+package operate
+
+import (
+	"context"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/outbox"
+)
+
+// This file counts the messages that wait behind a dead letter of their ordering key. They move only
+// when a person deals with that dead letter.
+
+// Blocked is the number of such messages.
+type Blocked struct {
+	BehindDead     int64 `json:"behind_dead,omitempty"`
+	MoreBehindDead bool  `json:"more_behind_dead,omitempty"` // not all messages were read
+}
+
+// deadKeys has the position of each ordering key's first dead letter.
+type deadKeys map[string]int64
+
+func (d deadKeys) add(key string, position int64) {
+	if first, known := d[key]; !known || position < first {
+		d[key] = position
+	}
+}
+
+// isBehind reports whether a dead letter of the key comes before the position.
+func (d deadKeys) isBehind(key string, position int64) bool {
+	first, known := d[key]
+	return known && first < position
+}
+
+// BehindDead counts the parked messages of a consumer that wait behind a dead letter. It reads few
+// enough messages for a page of the console.
+func (o *Operator) BehindDead(ctx context.Context, c *Consumer) (Blocked, error) {
+	return o.countBehindDead(ctx, c, scanLimit)
+}
+
+// countBehindDead reads at most limit dead messages and limit parked ones. A limit of 0 is none.
+func (o *Operator) countBehindDead(ctx context.Context, c *Consumer, limit int) (n Blocked, err error) {
+	if c.Dead == 0 || c.Parked == 0 {
+		return n, nil
+	}
+
+	eachOrdered := func(state yekbar.State, take func(key string, position int64)) error {
+		filter := yekbar.HeldFilter{Consumer: c.Name, State: state, Limit: limit}
+		read := 0
+		for h, err := range o.survey.Heads(ctx, yekbar.HeadFilter{HeldFilter: filter, NoErrors: true}) {
+			if err != nil {
+				return err
+			}
+			if h.Ordered {
+				take(h.Message.OrderingKey, h.Position)
+			}
+			read++
+		}
+		n.MoreBehindDead = n.MoreBehindDead || (limit > 0 && read == limit)
+		return nil
+	}
+
+	dead := deadKeys{}
+	if err := eachOrdered(yekbar.StateDead, dead.add); err != nil || len(dead) == 0 {
+		return n, err
+	}
+
+	err = eachOrdered(yekbar.StateParked, func(key string, position int64) {
+		if dead.isBehind(key, position) {
+			n.BehindDead++
+		}
+	})
+	return n, err
+}
+
+// countOutbox is CountOutbox with OutboxStats.BehindDead. For that figure it reads at most sample dead
+// rows and sample waiting ones. A sample of 0 is all of them.
+func countOutbox(ctx context.Context, q outbox.Queue, limit int64, sample int) (OutboxStats, error) {
+	s, err := CountOutbox(ctx, q, limit)
+	survey, canList := q.(outbox.SurveyQueue)
+	if err != nil || !canList || s.Dead == 0 || s.HeldKeys == 0 {
+		return s, err
+	}
+
+	eachWithKey := func(state outbox.State, take func(key string, row *outbox.Row)) error {
+		read := 0
+		for row, err := range survey.Heads(ctx, outbox.Filter{State: state, Limit: sample}) {
+			if err != nil {
+				return err
+			}
+			if key := row.Message.OrderingKey; key != "" {
+				take(key, row)
+			}
+			read++
+		}
+		s.MoreBehindDead = s.MoreBehindDead || (sample > 0 && read == sample)
+		return nil
+	}
+
+	dead := deadKeys{}
+	err = eachWithKey(outbox.Dead, func(key string, row *outbox.Row) { dead.add(key, row.Position) })
+	if err != nil || len(dead) == 0 {
+		return s, err
+	}
+
+	err = eachWithKey(outbox.Waiting, func(key string, row *outbox.Row) {
+		switch {
+		case !dead.isBehind(key, row.Position):
+		case row.Attempts > 0:
+			// This row was tried, so the dead letter doesn't hold the key. Later rows wait for this row.
+			delete(dead, key)
+		case row.Held:
+			s.BehindDead++
+		}
+	})
+	return s, err
+}
