@@ -210,6 +210,7 @@ func TestPausesCostNoAttemptAndKeepTheOrder(t *testing.T) {
 func TestWithoutARateOnlyTheRefusedCallWaits(t *testing.T) {
 	inRateLab(t, func(l *rateLab) {
 		l.key = "ann"
+		l.worker.DeadKeys = worker.GoOn
 		l.perform(2, effect.Config{}, tooMany(time.Minute))
 		wait.For(l.Context(), 5*time.Second)
 		l.wantState("0", yekbar.StateDead, yekbar.ReasonAttempts)

@@ -125,7 +125,7 @@ func TestMessageBreaksTheReceiver(t *testing.T) {
 					l.addTo("t", fmt.Sprint("k-", i%20))
 					pass(100 * time.Millisecond)
 				}
-				if s := l.stats(); s.Dead != 1 || s.Waiting != 0 || s.HeldKeys != 0 || len(p.payloads()) != 300 {
+				if s := l.stats(); s.Dead != 1 || s.Waiting != 0 || s.HeldKeys != 1 || len(p.payloads()) != 300 {
 					t.Errorf("%+v, arrived %d", s, len(p.payloads()))
 				}
 				if broke.Load() > 40 {

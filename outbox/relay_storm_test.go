@@ -36,7 +36,7 @@ var (
 // and idle relays must be quiet. The messages of each key and destination must have
 // arrived in the order of their positions, apart from repeats. These don't count
 // for the order: scheduled messages, which only wait for their time; discarded
-// ones; and dead ones without HoldDead, for the others go on.
+// ones; and dead ones with GoOn, for the others go on.
 func TestOrderUnderEverything(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+*storms; seed++ {
 		if seed > 0 && testrun.Quick() {
@@ -120,8 +120,8 @@ func newStorm(t *testing.T, seed uint64) *storm {
 	}
 	s.config = outbox.RelayConfig{
 		Batch: pick(r, 1, 3, 16, 200), InFlight: pick(r, 1, 2, 4), Lease: 2 * time.Second, MaxAttempts: pick(r, 1, 3, 1000),
-		Backoff:  yekbar.Backoff{Min: 100 * time.Millisecond, Max: pick(r, time.Second, time.Minute)},
-		HoldDead: pick(r, false, true), Keep: pick(r, 0, time.Second),
+		Backoff: yekbar.Backoff{Min: 100 * time.Millisecond, Max: pick(r, time.Second, time.Minute)},
+		GoOn:    pick(r, true, false), Keep: pick(r, 0, time.Second),
 		Routes: []outbox.Route{{Pattern: "billing.*", To: s.to["billing"]}, {Pattern: "orders.*", To: s.to["orders"]}},
 		Logger: slog.New(slog.DiscardHandler),
 	}
@@ -158,7 +158,7 @@ func (r registry) OutboxQueue() outbox.Queue { return registryQueue{r.Backend.Ou
 func (q registryQueue) Settle(ctx context.Context, settled []outbox.Settled, keep bool) (int, error) {
 	q.s.mu.Lock()
 	for _, dead := range settled {
-		if dead.Dead && !q.s.config.HoldDead {
+		if dead.Dead && q.s.config.GoOn {
 			q.s.sent[string(dead.Message.Payload)].unordered = true
 		}
 	}

@@ -290,7 +290,7 @@ func TestFailedHeadHoldsItsKeyAndNoOther(t *testing.T) {
 
 func TestDeadHead(t *testing.T) {
 	for _, hold := range []bool{false, true} {
-		t.Run(fmt.Sprintf("HoldDead=%v", hold), func(t *testing.T) {
+		t.Run(fmt.Sprintf("GoOn=%v", !hold), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := &recorder{}
 				fit := false
@@ -301,7 +301,7 @@ func TestDeadHead(t *testing.T) {
 					return nil
 				}
 				l := newLab(t)
-				stop := l.relay(p, outbox.RelayConfig{HoldDead: hold})
+				stop := l.relay(p, outbox.RelayConfig{GoOn: !hold})
 				defer stop()
 				l.add("a", "a", "a")
 				pass(5 * time.Second)

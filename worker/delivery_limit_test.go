@@ -107,7 +107,7 @@ func TestACrashLoopLosesNothing(t *testing.T) {
 	prove(t, append(gs, guarantee{"ten messages crash, and the others keep the order of their keys, in batches", func(t *testing.T, twin bool) error {
 		l, ms := limitedLab(t, 5, twin, withKeyAffinity), interleave(keyMessages("A", 50), keyMessages("B", 50))
 		publish(t, l.broker, ms...)
-		wc := worker.Config{Batch: 4}
+		wc := worker.Config{Batch: 4, DeadKeys: worker.GoOn}
 		l.crashLoop(func(m *yekbar.Message) bool { return strings.HasSuffix(m.ID, "5") }, wc)
 		dead, err := l.finish(ms, wc)
 		if len(dead) == 0 || slices.ContainsFunc(dead, func(id string) bool { return !strings.HasSuffix(id, "5") }) {

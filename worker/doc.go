@@ -101,7 +101,8 @@
 //
 // After 30 s of a database outage or a self-pause, the worker gives its deliveries
 // back, once: other processes may be well. It doesn't if the broker limits deliveries,
-// acknowledges in order or assigns keys to processes, or with Config.SingleProcess.
+// acknowledges in order or assigns keys to processes, or with Config.SingleProcess. If
+// messages have ordering keys, it does so only while it knows of a second worker.
 //
 // # When every message fails
 //
@@ -113,6 +114,9 @@
 // at a time, unless the errors are permanent: a good message may wait behind a
 // burst of bad ones. The first success ends the pause. The pause for a failing
 // handler outlasts a restart. The pause for the database begins anew.
+//
+// If the failed messages have three or more ordering keys, the messages that wait
+// behind them count towards these limits too.
 //
 // Some messages still die in a pause, because no repair of the handler would help them.
 // Examples are a conflict, a missing ID, and a message that may have taken effect.

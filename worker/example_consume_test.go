@@ -8,7 +8,7 @@ import (
 
 // The messages of a key keep their order, even when one of them is dead.
 func ExampleConfig_order() {
-	config := worker.Config{Order: worker.ByKey, DeadKeys: worker.HoldKey}
+	config := worker.Config{Order: worker.ByKey}
 	fmt.Println(config.Validate())
 	// Output: <nil>
 }

@@ -53,6 +53,7 @@ func TestWhatSlowHandlersHold(t *testing.T) {
 			ms := keyMessages("slow", 140)
 			for _, m := range ms {
 				m.Payload = make([]byte, c.size)
+				m.OrderingKey = "" // one key would be parked as hot
 			}
 			publish(l.t, l.broker, ms...)
 			l.start(slowFor("slow", 5*time.Second), yekbar.Config{}, worker.Config{Prefetch: c.prefetch})

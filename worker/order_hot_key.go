@@ -12,7 +12,7 @@ import (
 // becomesHot reports whether the line of a job must be parked, and notes the answer for its key.
 // Call it only if the key is not held.
 func (w *Worker) becomesHot(j *job) bool {
-	if !w.orderedByKey(j) {
+	if w.order != ByKey || !w.orderedByKey(j) {
 		return false
 	}
 

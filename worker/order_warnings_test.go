@@ -57,7 +57,7 @@ func TestTheWorkerShowsTheMistakesOfItsHandler(t *testing.T) {
 			Logger: logTo(new(strings.Builder)),
 		}, worker.Config{Batch: 10, Concurrency: 1})
 		runFor(time.Minute)
-		for _, want := range []string{"any order", "own transaction", "same version"} {
+		for _, want := range []string{"own transaction", "same version"} {
 			if !slices.ContainsFunc(p.w.Warnings(), func(w yekbar.Warning) bool { return strings.Contains(w.Text, want) }) {
 				t.Errorf("no warning has %q: %q", want, p.w.Warnings())
 			}

@@ -47,7 +47,7 @@ func TestNewRefusesWhatDoesNotFit(t *testing.T) {
 }
 
 func TestNewRefusesOrderWithoutKeyAffinity(t *testing.T) {
-	for _, c := range []worker.Config{{Order: worker.ByKey}, {Order: worker.Strict}, {DeadKeys: worker.HoldKey, SingleProcess: true}} {
+	for _, c := range []worker.Config{{Order: worker.ByKey}, {Order: worker.Strict}} {
 		l := newLab(t, nil)
 		if _, err := l.open(doNothing, yekbar.Config{}, c); err == nil || !strings.Contains(err.Error(), "Order") {
 			t.Errorf("with %+v, New returned %v, want an error about Order", c, err)

@@ -43,6 +43,7 @@ func randomFaults(t *testing.T, order worker.Order, seed uint64) {
 	c := worker.Config{
 		Order: order, Concurrency: 1 + random.IntN(4), Batch: []int{1, 1, 5, 20}[random.IntN(4)],
 		Backoff: yekbar.Backoff{Min: 100 * time.Millisecond, Max: 20 * time.Second}, MaxAttempts: 5,
+		DeadKeys: worker.GoOn, // nobody deals with dead letters here; the simulation has a person for that
 	}
 	var (
 		mu            sync.Mutex

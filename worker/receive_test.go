@@ -52,14 +52,13 @@ func TestBrokerOutageIsLoggedOnce(t *testing.T) {
 	})
 }
 
-func TestKeysWithoutOrderCauseOneWarning(t *testing.T) {
+func TestOneProcessHasNoWarningAboutKeys(t *testing.T) {
 	for name, c := range map[string]struct {
 		ms       []*yekbar.Message
 		affinity bool
 		config   worker.Config
-		want     int
 	}{
-		"keys, and no order":   {ms: keyMessages("a", 5), want: 1},
+		"the default":          {ms: keyMessages("a", 5)},
 		"no keys":              {ms: messages(5)},
 		"the broker keeps it":  {ms: keyMessages("a", 5), affinity: true},
 		"one process":          {ms: keyMessages("a", 5), config: worker.Config{SingleProcess: true}},
@@ -71,8 +70,8 @@ func TestKeysWithoutOrderCauseOneWarning(t *testing.T) {
 			var log strings.Builder
 			c.config.Logger = logTo(&log)
 			err := errors.Join(l.runBriefly(yekbar.Config{}, c.config), l.appliedOnce(ids(c.ms)...))
-			if n := strings.Count(log.String(), "handled in any order"); err != nil || n != c.want {
-				t.Errorf("%s: %d warnings, want %d; %v:\n%s", name, n, c.want, err, &log)
+			if err != nil || strings.Contains(log.String(), "level=WARN") {
+				t.Errorf("%s: want no warning and no error; %v:\n%s", name, err, &log)
 			}
 		})
 	}

@@ -76,13 +76,13 @@ func TestTheSearchForVictimsLeavesASilentConnection(t *testing.T) {
 	breakRelease := func(p *patient, method string, trouble any) {
 		p.store.troubles.Store("handler", yekbar.Permanent(errors.New("no price")))
 		p.start("inventory", worker.Config{})
-		publish(p.t, p.broker, keyMessages("a", 3)...)
+		publish(p.t, p.broker, messages(43)[:3]...)
 		runFor(time.Minute)
 		must.Succeed(p.t, p.stop())
 
 		p.start("inventory", worker.Config{})
 		p.store.troubles.Store(method, trouble)
-		publish(p.t, p.broker, keyMessages("b", 40)...)
+		publish(p.t, p.broker, messages(43)[3:]...)
 		runFor(10 * time.Second)
 		if dead := p.countDead(); dead <= 3 {
 			p.t.Fatalf("only %d messages are dead before the search has an answer", dead)

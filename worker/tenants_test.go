@@ -149,7 +149,7 @@ func TestOneTenantDoesNotHoldUpTheOthers(t *testing.T) {
 			runFor(4 * time.Minute)
 			bad, _ := l.result("bad")
 			slices.SortStableFunc(bad, func(a, b int) int { return a/3 - b/3 })
-			if ordered := c.effect || c.config.Order == worker.ByKey; len(bad) != 300 || (ordered && !slices.IsSorted(bad)) {
+			if len(bad) != 300 || !slices.IsSorted(bad) {
 				return fmt.Errorf("after the repair, %d messages of the slow tenant are done: %v", len(bad), bad)
 			}
 			return nil
@@ -188,7 +188,7 @@ func TestASlowTenantGivesWayBehindAnotherMessageOfItsKey(t *testing.T) {
 
 func TestGivingWayCostsNoAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := tenantCase{config: worker.Config{MaxAttempts: 1}}.start(t)
+		l := tenantCase{config: worker.Config{MaxAttempts: 1, Order: worker.Unordered}}.start(t)
 		l.send("bad", 300)
 		l.sendGood(60, 2*time.Second)
 

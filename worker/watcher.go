@@ -3,6 +3,7 @@ package worker
 import (
 	"time"
 
+	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/handling"
 )
 
@@ -22,3 +23,18 @@ func (a *attempt) BatchWay(consumer string) (handling.Way, time.Duration) {
 
 // BatchConflict implements handling.Watcher.
 func (a *attempt) BatchConflict(lost time.Duration) { a.w.batchSize.NoteConflict(lost) }
+
+// EscapeHoldsKey implements handling.Watcher.
+func (a *attempt) EscapeHoldsKey(consumer, messageID string) bool {
+	if consumer != a.w.consumer.Name() {
+		return false
+	}
+
+	// A parked message runs alone, and may be held under another ID than that of its claim.
+	for _, j := range a.tried {
+		if j.parked != nil || j.id() == messageID {
+			return a.w.holdsKeyWhenDead(j, yekbar.ReasonBoundary)
+		}
+	}
+	return false
+}

@@ -136,7 +136,7 @@ func TestABurstOfBadMessages(t *testing.T) {
 			}
 			ms[1000].Type, ms[1000].Payload = "order", []byte("{}")
 			publish(t, l.broker, ms...)
-			p := l.start(handle, yekbar.Config{}, worker.Config{Order: test.order, SingleProcess: true})
+			p := l.start(handle, yekbar.Config{}, worker.Config{Order: test.order, SingleProcess: true, DeadKeys: worker.GoOn})
 			runFor(10 * time.Second)
 			err := l.appliedOnce("A-1001")
 			runFor(2 * time.Minute)
@@ -157,7 +157,8 @@ func TestVictimsOfABrokenRelease(t *testing.T) {
 	logged := func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
 		return errors.Join(apply(tx, m), appendToKeyLog(tx, m))
 	}
-	byKey := worker.Config{Order: worker.ByKey, SingleProcess: true, MaxAttempts: 1}
+	// With one ordering key, a broken release shows only if later messages pass a dead one.
+	byKey := worker.Config{Order: worker.ByKey, SingleProcess: true, MaxAttempts: 1, DeadKeys: worker.GoOn}
 	for name, broken := range map[string]handler{
 		"permanent errors": permanent,
 		"other errors":     func(context.Context, *memstore.Tx, *yekbar.Message) error { return errors.New("no price") },

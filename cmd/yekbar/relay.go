@@ -34,7 +34,7 @@ type relayCommand struct {
 	MaxAttempts int           `placeholder:"N" help:"A message is dead after this many failed attempts. Default: 20."`
 	BackoffMin  time.Duration `placeholder:"TIME" help:"Pause after the first failed attempt. Default: 1s."`
 	BackoffMax  time.Duration `placeholder:"TIME" help:"Longest pause between two attempts. Default: 5m."`
-	HoldDead    bool          `help:"If a message is dead, don't send later messages of its ordering key until a person decides. Default: send them."`
+	GoOn        bool          `help:"If a message is dead, go on with later messages of its ordering key. Default: they wait until a person retries or discards it."`
 	Keep        time.Duration `placeholder:"TIME" help:"Keep sent messages in the table for this long. Default: delete them."`
 	Grace       time.Duration `placeholder:"TIME" help:"When the relay is stopped, finish the messages being sent within this time. Default: 20s."`
 	NoMinutes   bool          `help:"Write no figures for yekbar status and the console. Default: write them every 15s."`
@@ -145,7 +145,7 @@ func (c *relayCommand) destinations() (relayDestinations, error) {
 func (c *relayCommand) config(log *slog.Logger) outbox.RelayConfig {
 	return outbox.RelayConfig{
 		Batch: c.Batch, InFlight: c.InFlight, Lease: c.Lease, PollMin: c.PollMin, PollMax: c.PollMax, Listen: c.Listen,
-		MaxAttempts: c.MaxAttempts, Backoff: yekbar.Backoff{Min: c.BackoffMin, Max: c.BackoffMax}, HoldDead: c.HoldDead,
+		MaxAttempts: c.MaxAttempts, Backoff: yekbar.Backoff{Min: c.BackoffMin, Max: c.BackoffMax}, GoOn: c.GoOn,
 		Keep: c.Keep, Grace: c.Grace, Name: c.Name, NoMinutes: c.NoMinutes, Logger: log,
 	}
 }

@@ -179,7 +179,7 @@ func renamesConflict[Tx any](e *env[Tx]) {
 		want.State = dead
 		want.Reason = yekbar.ReasonConflict
 		want.Errors = append(want.Errors, last)
-		want.Ordered = c.lost == dead
+		want.Ordered = false // a conflict holds no key
 		e.wantWhole(got, want)
 
 		stored, err := e.operator().Claim(e.ctx, suite, got.MessageID)

@@ -40,7 +40,6 @@ func TestAdviceAboutConfigs(t *testing.T) {
 		{"raise Prefetch", worker.Config{Prefetch: 4}, worker.Config{Prefetch: 16}},
 		{"lower Concurrency", worker.Config{Prefetch: 4}, worker.Config{Prefetch: 4, Concurrency: 4}},
 		{"lower Batch", worker.Config{Prefetch: 20, Batch: 50}, worker.Config{Prefetch: 20, Batch: 20}},
-		{"only ByKey has ordering keys to block", worker.Config{DeadKeys: worker.HoldKey}, worker.Config{DeadKeys: worker.HoldKey, Order: worker.ByKey}},
 		{"move the number to Config.MaxAttempts", worker.Config{Backoff: yekbar.Backoff{Tries: 3}}, worker.Config{MaxAttempts: 3}},
 		{"write down the reason", worker.Config{AllowShortRetention: " "}, worker.Config{AllowShortRetention: "nobody replays"}},
 

@@ -32,11 +32,15 @@ func TestAdviceAboutOrder(t *testing.T) {
 			ways:  ways{"SingleProcess": singleProcess, "key affinity": affinity, "Unordered": unordered},
 		},
 		{
-			name:  "keys over a shared queue",
-			says:  "the broker may give them to several processes",
-			in:    lasting,
-			cause: withKeys(deploying(release{})),
-			ways:  ways{"SingleProcess": singleProcess, "key affinity": affinity, "Unordered": unordered},
+			name: "keys over a shared queue",
+			says: "because a second worker of this consumer runs",
+			in:   lasting,
+			cause: func(s *site) {
+				withKeys(both(release{}, release{}))(s)
+				s.order(many)
+				s.pass(2 * time.Minute)
+			},
+			ways: ways{"run one worker": stopSecond, "key affinity": affinity, "Unordered": unordered},
 		},
 		{
 			name:  "Strict over a shared queue",

@@ -55,9 +55,17 @@ func (w *world) checkApplied(it *item, corrected bool) {
 	w.checkOrder(it)
 }
 
+// checkOrder checks rules 17, 25 and 31: an item overtakes no earlier one of its line, whether that
+// is running, parked or dead.
 func (w *world) checkOrder(it *item) {
 	w.progress = time.Now()
 	for a := it.before; a != nil && !it.outOfLine; a = a.before {
+		// In the strict line, a dead letter and the messages behind it hold up only their own key.
+		sameKey := a.key != "" && a.key == it.key
+		if a.held && !sameKey && it.is("m") && w.worker.Order == worker.Strict {
+			continue
+		}
+
 		if a.done == 0 && !a.excused && a.plannedAs == it.plannedAs {
 			w.violate("order", "%s came before %s", it.name, a.name)
 		}
@@ -143,7 +151,11 @@ func (p *process) checkHeld(it *item, h *yekbar.HeldMessage) {
 		return
 	}
 	p.progress, it.deadAs = time.Now(), h.Reason
-	if p.worker.DeadKeys == worker.GoOn {
+	holdsNothing := h.Reason == yekbar.ReasonConflict || h.Reason == yekbar.ReasonBeyond
+	if holdsNothing && h.Ordered {
+		p.violate("blocked", "%s holds its key, although it is dead as %s", it.name, h.Reason)
+	}
+	if holdsNothing || p.worker.DeadKeys == worker.GoOn {
 		it.excused, it.outOfLine = true, true
 	}
 	deaths := p.about(it.id).deaths
@@ -180,7 +192,7 @@ func (w *world) checkSettled(settled []outbox.Settled) {
 			w.violate("early sent", "%s is recorded as sent, but was not published", it.name)
 		case s.Dead && !it.permanent && w.about(it.id).failures+2*w.outages < w.relay.MaxAttempts:
 			w.violate("dead", "%s is dead after %d failures of its own", it.name, w.about(it.id).failures)
-		case s.Dead && !w.relay.HoldDead:
+		case s.Dead && w.relay.GoOn:
 			it.excused = true
 		}
 	}

@@ -88,8 +88,13 @@ func (w *world) expire() {
 			for _, h := range held {
 				if it := w.itemOf(h); slices.Contains(positions, h.Position) {
 					w.log("%s expires", it.name)
-					if h.Ordered || h.State != yekbar.StateDead || yekbar.MayRepeat(h.Reason) {
-						w.violate("expired", "%s expired, although it is %s as %s, and holds its key: %v", it.name, h.State, h.Reason, h.Ordered)
+					waitsBehind := func(other *yekbar.HeldMessage) bool {
+						sameKey := other.Consumer == h.Consumer && other.Message.OrderingKey == h.Message.OrderingKey
+						return sameKey && other.Ordered && other.State == yekbar.StateParked && other.Position > h.Position
+					}
+					holdsOthers := h.Ordered && slices.ContainsFunc(held, waitsBehind)
+					if holdsOthers || h.State != yekbar.StateDead || yekbar.MayRepeat(h.Reason) {
+						w.violate("expired", "%s expired, although it is %s as %s, and others wait behind it: %v", it.name, h.State, h.Reason, holdsOthers)
 					}
 					it.discarded, it.excused, it.erased = true, true, it.done == 0
 				}

@@ -155,7 +155,7 @@ func (w *world) newProcess(slot int, name string, r release) *process {
 	}
 	brokerDown := w.on["outage"] && pick(w.random, true, false)
 	p.shop = p.app.Keyed("shop", p.serve, httpkey.Config{Caller: httpkey.Anyone, Timeout: timeout})
-	if slot == 0 || !wc.SingleProcess {
+	if slot == 0 || !w.oneConsumer {
 		wc := wc
 		if wc.FormerNames = r.formerNames(consumerRole); w.on["retention"] {
 			wc.AllowShortRetention = "the simulation wants late duplicates"
@@ -166,7 +166,7 @@ func (w *world) newProcess(slot int, name string, r release) *process {
 	}
 	if w.on["effects"] {
 		wc := wc
-		wc.Order, wc.FormerNames = worker.ByKey, r.formerNames(effectRole)
+		wc.Order, wc.FormerNames = worker.OrderAuto, r.formerNames(effectRole)
 		p.charges = p.app.Effect(r.name[effectRole], p.charge, p.charged, ec, wc)
 	}
 	if w.on["outbox"] {

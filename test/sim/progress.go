@@ -97,13 +97,18 @@ func (w *world) keepsKeys(it *item) bool {
 	return it.is("r") || it.is("e") || it.is("m") && w.worker.Order != worker.Unordered
 }
 
+// ordersByKey reports whether the orders of different keys run beside each other.
+func (w *world) ordersByKey() bool {
+	return w.worker.Order == worker.ByKey || w.worker.Order == worker.OrderAuto
+}
+
 // publishBurst sends 40 messages at once, and a healthy one behind them.
 func (w *world) publishBurst() {
 	how := pick(w.random, "hot", "tenant", "slower")
 	if w.on["tenants"] {
 		how = pick(w.random, how, "timeouts", "hanging calls")
 	}
-	if c := w.worker; c.Order == worker.ByKey && c.Concurrency == 2 && c.Batch == 1 {
+	if c := w.worker; w.ordersByKey() && c.Concurrency == 2 && c.Batch == 1 {
 		how = "hot" // only such a small worker is filled
 	}
 	for i := range 41 {

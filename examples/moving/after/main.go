@@ -51,7 +51,7 @@ func run() error {
 	if err != nil {
 		return err
 	}
-	w, err := worker.New(source, consumer, worker.Config{Order: worker.ByKey, SingleProcess: true, DeadKeys: worker.HoldKey})
+	w, err := worker.New(source, consumer, worker.Config{Order: worker.ByKey, SingleProcess: true})
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,8 @@ import (
 // copy. name is the consumer's new name, and kept is the claim that stays.
 //
 // The dead letter's ID is made of the message's ID and fingerprint. If that ID has a claim, an
-// earlier move has stored the same conflict, and the store writes nothing.
+// earlier move has stored the same conflict, and the store writes nothing. Like every conflict, it
+// doesn't hold its ordering key.
 func AsConflict(h yekbar.HeldMessage, name string, kept yekbar.Claimed) *yekbar.HeldMessage {
 	own := yekbar.Claim{Consumer: name, MessageID: h.MessageID, Fingerprint: h.Fingerprint}
 	conflict := own.Conflict(kept)
@@ -37,9 +38,5 @@ func AsConflict(h yekbar.HeldMessage, name string, kept yekbar.Claimed) *yekbar.
 
 		// The last error of a conflict names the original ID: see messageids.OriginalOf.
 		Errors: append(slices.Clone(h.Errors), conflict.Error()),
-
-		// A store doesn't know worker.Config.DeadKeys. So a parked message lets its ordering key
-		// go on, which is the default. For a dead message, a worker has decided already.
-		Ordered: h.Ordered && h.State == yekbar.StateDead,
 	}
 }

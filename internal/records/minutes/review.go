@@ -60,7 +60,8 @@ type Route struct {
 // A Peer is what Config.Compare knows of an owner. The Setup of an earlier release is empty.
 type Peer struct {
 	Setup
-	Topics []string
+	Topics  []string
+	Stopped bool // it has ended since the last review
 }
 
 func (s Setup) text() string {
@@ -145,7 +146,8 @@ func (w *Writer) conflicts(row yekbar.WorkerMinute) (found []yekbar.Warning) {
 			Mend: "give the HTTP handler another name. It then knows no earlier key, so choose a time when few clients repeat requests",
 		}}
 	}
-	own, other := Peer{w.totals.last.Setup, w.topics.all()}, Peer{Topics: row.Topics}
+	own := Peer{Setup: w.totals.last.Setup, Topics: w.topics.all()}
+	other := Peer{Topics: row.Topics, Stopped: row.State == Stopped}
 	_ = json.Unmarshal([]byte(row.Setup), &other.Setup) // without it, there is less to compare
 	if w.reviews.compare != nil {
 		found = w.reviews.compare(own, other)

@@ -133,9 +133,9 @@ func TestBrokerIsKilled(t *testing.T) {
 func TestTooLargeForTheBroker(t *testing.T) {
 	for _, s := range sites {
 		for _, hold := range []bool{false, true} {
-			t.Run(fmt.Sprintf("%s, HoldDead=%v", s.name, hold), func(t *testing.T) {
+			t.Run(fmt.Sprintf("%s, GoOn=%v", s.name, !hold), func(t *testing.T) {
 				if hold && s.name != "NATS" {
-					servers.Long(t) // HoldDead doesn't depend on the broker
+					servers.Long(t) // GoOn doesn't depend on the broker
 				}
 				t.Parallel()
 				to := s.prepare(t, s.shared(t))
@@ -151,7 +151,7 @@ func TestTooLargeForTheBroker(t *testing.T) {
 				if !hold {
 					want = map[string]int{"a": 3, "b": 2}
 				}
-				run(t, db, s.publisherTo(t, to), outbox.RelayConfig{PollMax: 50 * time.Millisecond, HoldDead: hold})
+				run(t, db, s.publisherTo(t, to), outbox.RelayConfig{PollMax: 50 * time.Millisecond, GoOn: !hold})
 				to.arrivals.check(t, want)
 				await.True(t, time.Minute, "one dead row", func() bool { // the relay records it after the others have arrived
 					stats, err := db.backend.OutboxQueue().Stats(t.Context())

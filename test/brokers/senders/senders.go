@@ -84,7 +84,7 @@ func debezium[Tx any](ctx context.Context, app *service.Service[Tx], url string,
 		Type:        yekbar.FromJSON("payload.op"),
 		Fingerprint: yekbar.NoFingerprint,
 		Ignore:      kafkabroker.Tombstone,
-	}, worker.Config{Order: worker.ByKey, DeadKeys: worker.HoldKey})
+	}, worker.Config{Order: worker.ByKey})
 }
 
 type customerChange struct {

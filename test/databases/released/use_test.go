@@ -406,7 +406,7 @@ func publish[Tx any](t *testing.T, s yekbar.Store[Tx], consumers []string) {
 	p := &publisher{got: map[string][]string{}}
 	relay := func(want int) {
 		t.Helper()
-		r, err := outbox.NewRelay(backend, p, outbox.RelayConfig{HoldDead: true, Keep: decades, PollMax: 50 * time.Millisecond})
+		r, err := outbox.NewRelay(backend, p, outbox.RelayConfig{Keep: decades, PollMax: 50 * time.Millisecond})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -68,7 +68,7 @@ func TestMoving(t *testing.T) {
 		p.moveWithoutInbox(noLimit)
 		p.killOften()
 	})
-	noKey := buildMoving(t, "after", "Order: worker.ByKey, SingleProcess: true, DeadKeys: worker.HoldKey", "Concurrency: 1", "OrderingKey:", "//")
+	noKey := buildMoving(t, "after", "Order: worker.ByKey, SingleProcess: true", "Concurrency: 1", "OrderingKey:", "//")
 	run("twin without the key", true, false, func(p *priceList) {
 		p.moveWithoutInbox(noKey)
 		p.failForAWhile()

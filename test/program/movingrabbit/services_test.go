@@ -135,6 +135,6 @@ func runNew(ctx context.Context, s settings, _ <-chan string) error {
 	source := service.OpenSource(ctx, app, rabbitbroker.OpenSource, sourceURL)
 	app.Consume("pricing", source, handler,
 		yekbar.Config{OrderingKey: yekbar.FromJSON("sku")},
-		worker.Config{Order: worker.ByKey, DeadKeys: worker.HoldKey})
+		worker.Config{Order: worker.ByKey})
 	return app.Run(ctx)
 }

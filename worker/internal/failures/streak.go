@@ -53,6 +53,12 @@ type streakState struct {
 	reachedLimitAt time.Time       // zero while fewer messages have failed
 	paused         bool
 
+	// For streak_keys.go.
+	keys      map[string]bool // the ordering keys that these messages block
+	keysAt    time.Time       // when the last key was added
+	countedAt time.Time       // when KeysToCount last returned them
+	waiting   int             // messages that wait behind these keys; 0 unless they reach the limit
+
 	// For Problem and PauseIfOverdue.
 	lastErr     error
 	unhealthyAt time.Time // the last failure without ErrFailsAlone
@@ -115,7 +121,7 @@ func (s *Streak) countMessage(id string, unreadable bool) {
 	if !unreadable {
 		c.readable++
 	}
-	if len(c.failed) == s.limit {
+	if len(c.failed) == s.limit && c.reachedLimitAt.IsZero() {
 		c.reachedLimitAt = time.Now()
 	}
 }
@@ -127,7 +133,13 @@ func (s *Streak) pauseIfDue() bool {
 		return false
 	}
 
-	mayBeUnreadableBurst := c.readable < s.limit && len(c.failed) < breaker.LongestBurst
+	// The messages that wait count like those in front of them.
+	readable := c.readable
+	if c.readable == len(c.failed) {
+		readable += c.waiting
+	}
+
+	mayBeUnreadableBurst := readable < s.limit && len(c.failed) < breaker.LongestBurst
 	if mayBeUnreadableBurst && time.Since(c.reachedLimitAt) < unreadableGrace {
 		return false
 	}
@@ -137,8 +149,8 @@ func (s *Streak) pauseIfDue() bool {
 }
 
 // PauseIfOverdue begins the self-pause if no good message has followed a burst of unreadable messages in
-// time. It then returns their last error, and otherwise nil. The worker calls it regularly, because
-// no further message may come.
+// time, or if CountWaiting has reached the limit. It then returns the last error, and otherwise nil.
+// The worker calls it regularly, because no further message may come.
 func (s *Streak) PauseIfOverdue() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

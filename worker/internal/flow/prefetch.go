@@ -54,6 +54,7 @@ type PrefetchRule struct {
 	SetByUser    bool // the user has set Prefetch, so it doesn't follow the handlers' pace
 	Grows        bool // the prefetch may grow while handlers are fast
 	ExtraRetries bool // deliveries that wait for their next attempt come on top of the prefetch
+	CountsLines  bool // deliveries that wait behind their keys count towards the prefetch
 }
 
 // A Load counts a worker's deliveries, and has its pace.
@@ -70,15 +71,26 @@ type Load struct {
 	Retrying int // they wait for their next attempt
 }
 
-// Active returns how many deliveries count towards the prefetch.
+// Active returns how many deliveries wait neither for their keys nor for room in the database.
 func (l Load) Active() int { return l.Held - l.Behind - l.TooLarge }
+
+// Counted returns how many deliveries count towards the prefetch.
+func (r PrefetchRule) Counted(l Load) int {
+	if r.CountsLines {
+		return l.Active() + l.Behind
+	}
+	return l.Active()
+}
 
 // Room returns how many more deliveries the worker may receive now, if each has size bytes.
 func (r PrefetchRule) Room(l Load, size int) int {
 	most, enough := r.Limit(l)
 
-	// Only active deliveries count towards the prefetch. All together have a wider limit.
+	// Only active deliveries count towards that limit. All together have a wider one.
 	mostHeld := max(most, (1+behindFactor)*r.Prefetch)
+	if r.CountsLines {
+		mostHeld = max(most, r.LimitWhenIdle(l)) + l.TooLarge
+	}
 	byCount := min(most-l.Active(), mostHeld-l.Held)
 
 	// Each Receive can be a request to the broker. So while the handlers have enough to do, the
@@ -171,12 +183,16 @@ func (r PrefetchRule) Surplus(l Load) int {
 		return 0
 	}
 	most, _ := r.Limit(l)
-	return l.Active() - max(most, r.LimitWhenIdle(l))
+	return r.Counted(l) - max(most, r.LimitWhenIdle(l))
 }
 
 // MayRetryHere reports whether one more message may wait in the worker for its next attempt.
 // That is cheaper than parking it, and after a kill it comes back sooner.
 func (r PrefetchRule) MayRetryHere(l Load) bool {
+	// The line behind a failed message must not keep other keys out of the worker.
+	if r.CountsLines && r.crowded(l) {
+		return false
+	}
 	if l.Retrying < max(1, r.Prefetch/4) {
 		return true
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 // HeldKeys is a worker's copy of the held ordering keys. A key is held while it has a message
-// that is parked, or dead under worker.HoldKey. The database has the complete set.
+// that is parked or dead, and that later messages wait for. The database has the complete set.
 //
 // The worker may park a message while it reads that set, so the answer may lack the message's
 // key. The copy has a version, which keeps such a key from being forgotten:

@@ -21,10 +21,7 @@ func consumeSingleActive(ctx context.Context, app App, natsURL string) {
 	url := natsURL + "/ORDERS/inventory?ensure=true&stream_subjects=orders&single_active=true"
 	source := service.OpenSource(ctx, app, natsbroker.OpenSource, url)
 	config := yekbar.Config{OrderingKey: yekbar.FromJSON("sku")}
-	app.Consume("inventory", source, yekbar.JSON(takeStock), config, worker.Config{
-		Order:    worker.ByKey,
-		DeadKeys: worker.HoldKey,
-	})
+	app.Consume("inventory", source, yekbar.JSON(takeStock), config, worker.Config{Order: worker.ByKey})
 }
 
 func consumePart(ctx context.Context, app App, natsURL, part string) {
@@ -33,10 +30,7 @@ func consumePart(ctx context.Context, app App, natsURL, part string) {
 	name := "inventory-" + part
 	url := natsURL + "/PARTS/" + name + "?ensure=true&stream_subjects=orders.*&single_active=true&subjects=orders." + part
 	source := service.OpenSource(ctx, app, natsbroker.OpenSource, url)
-	app.Consume(name, source, yekbar.JSON(takeStock), config, worker.Config{
-		Order:    worker.ByKey,
-		DeadKeys: worker.HoldKey,
-	})
+	app.Consume(name, source, yekbar.JSON(takeStock), config, worker.Config{Order: worker.ByKey})
 }
 
 // An orderedShop follows the page on order with NATS.
@@ -103,7 +97,7 @@ func TestADurableConsumerMovesToSingleActive(t *testing.T) {
 	stop := shop.startProcess(func(app App) {
 		source := service.OpenSource(t.Context(), app, natsbroker.OpenSource, shop.SourceURL()+"&max_ack_pending=1")
 		config := yekbar.Config{OrderingKey: yekbar.FromJSON("sku")}
-		app.Consume("inventory", source, yekbar.JSON(takeStock), config, worker.Config{Order: worker.ByKey, DeadKeys: worker.HoldKey, SingleProcess: true})
+		app.Consume("inventory", source, yekbar.JSON(takeStock), config, worker.Config{Order: worker.ByKey, SingleProcess: true})
 	})
 	shop.Send("order-1", `{"sku": "tea", "units": 2}`)
 	shop.AwaitNumber(teaUnits, 98)

@@ -14,10 +14,7 @@ import (
 )
 
 func consumeByKey(app App, source broker.Source) {
-	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{
-		Order:    worker.ByKey,
-		DeadKeys: worker.HoldKey,
-	})
+	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{Order: worker.ByKey})
 }
 
 func TestOrder(t *testing.T) {
@@ -30,7 +27,6 @@ func TestOrder(t *testing.T) {
 	config := yekbar.Config{OrderingKey: yekbar.FromJSON("sku")}
 	app.Consume("inventory", source, yekbar.JSON(takeStock), config, worker.Config{
 		Order:         worker.ByKey,
-		DeadKeys:      worker.HoldKey,
 		SingleProcess: true,
 	})
 	stop := shop.Start(app)

@@ -71,7 +71,7 @@ func TestMoving(t *testing.T) {
 	source := service.OpenSource(ctx, app, natsbroker.OpenSource, url)
 	app.Consume("inventory", source, yekbar.JSON(takeStock),
 		yekbar.Config{OrderingKey: yekbar.FromJSON("sku")},
-		worker.Config{Order: worker.ByKey, DeadKeys: worker.HoldKey, SingleProcess: true})
+		worker.Config{Order: worker.ByKey, SingleProcess: true})
 
 	stop := shop.Start(app)
 	shop.AwaitNumber("SELECT count(*) FROM yekbar.processed_messages WHERE message_id = 'order-4'", 1)

@@ -37,10 +37,7 @@ func rebuildInOrder(ctx context.Context, app *service.Service[pgx.Tx], brokerURL
 		OrderingKey: yekbar.FromJSON("account"),
 		Retention:   yekbar.KeepForever, // as long as the broker keeps messages
 	}
-	app.Consume("reports-2", history, yekbar.JSON(addToReport), config, worker.Config{
-		Order:    worker.ByKey,
-		DeadKeys: worker.HoldKey,
-	})
+	app.Consume("reports-2", history, yekbar.JSON(addToReport), config, worker.Config{Order: worker.ByKey})
 }
 
 // addDepositsTwice is the handler with the bug. It leaves the lowest balance at 0, which is right here.

@@ -1,0 +1,155 @@
+package worker_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/worker"
+)
+
+// These tests have the default settings, and a broker that would share a key among processes.
+
+func TestOneProcessKeepsTheOrderOfEachKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, nil)
+		for i := range 50 {
+			publish(t, l.broker, keyMessages(fmt.Sprint("product", i), 4)...)
+		}
+
+		// The first price of a product is the slowest, and the second fails once.
+		var failed sync.Map
+		var log callLog
+		p := l.start(func(_ context.Context, _ *memstore.Tx, m *yekbar.Message) error {
+			if strings.HasSuffix(m.ID, "-1") {
+				sleep(10 * time.Millisecond)
+			}
+			if _, again := failed.LoadOrStore(m.ID, true); !again && strings.HasSuffix(m.ID, "0-2") {
+				return errBadPrice
+			}
+			log.add(m)
+			return nil
+		}, yekbar.Config{}, worker.Config{})
+		runFor(time.Minute)
+
+		for i := range 50 {
+			must.Succeed(t, checkOrder(&log, fmt.Sprint("product", i), 4))
+		}
+		if warnings := p.w.Warnings(); len(warnings) > 0 {
+			t.Errorf("the only process warns: %q", warnings)
+		}
+	})
+}
+
+func TestSlowHandlersHoldNoMoreMessagesForTheirKeys(t *testing.T) {
+	const most = 32 // the default of Config.Prefetch
+	for _, takes := range []time.Duration{500 * time.Millisecond, 5 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLab(t, nil)
+			var lists [][]*yekbar.Message
+			for i := range 8 {
+				lists = append(lists, keyMessages(fmt.Sprint("k", i), 100))
+			}
+			publish(t, l.broker, interleave(lists...)...)
+
+			p := l.start(func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
+				sleep(takes)
+				return apply(tx, m)
+			}, yekbar.Config{}, worker.Config{})
+
+			for range 20 {
+				runFor(takes + time.Millisecond)
+				if s := p.w.Stats(); s.Received-s.Acked > most {
+					t.Fatalf("with handlers of %v, the worker holds %d messages, want at most %d", takes, s.Received-s.Acked, most)
+				}
+			}
+			if n := p.w.Stats().Applied; n < 8*19 {
+				t.Errorf("with handlers of %v, %d messages were applied; want all eight keys to run together", takes, n)
+			}
+		})
+	}
+}
+
+func TestTheLineOfAFailingMessageLetsOtherKeysIn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, nil)
+		publish(t, l.broker, slices.Concat(keyMessages("a", 100), keyMessages("b", 1))...)
+		l.start(failUntilRepaired("a-1", errBadPrice, new(atomic.Bool)), yekbar.Config{}, worker.Config{})
+		runFor(2 * time.Second)
+		l.expectKeyLog("a", "")
+		l.expectKeyLog("b", "b-1")
+	})
+}
+
+func TestTheOnlyProcessKeepsItsKeysInAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, nil)
+		p := l.start(failUntilRepaired("", nil, new(atomic.Bool)), yekbar.Config{}, worker.Config{})
+		runFor(time.Second)
+
+		p.db.down.Store(true)
+		ms := keyMessages("a", 50)
+		publish(t, l.broker, ms...)
+		runFor(5 * time.Minute)
+		p.db.down.Store(false)
+		runFor(time.Minute)
+
+		l.expectKeyLog("a", strings.Join(ids(ms), " "))
+		if n := p.w.Stats().GivenBack; n != 0 {
+			t.Errorf("%d messages went back to the broker, which may deliver them in any order", n)
+		}
+	})
+}
+
+// A nackLog is a source that notes the order in which the broker gets deliveries back. The earlier
+// a message came, the longer its Nack is on its way.
+type nackLog struct {
+	broker.Source
+	callLog
+	received int
+}
+
+func (s *nackLog) Unwrap() any { return s.Source }
+
+func (s *nackLog) Receive(ctx context.Context, limit int) ([]broker.Delivery, error) {
+	ds, err := s.Source.Receive(ctx, limit)
+	for i, d := range ds {
+		s.received++
+		ds[i] = &slowNack{d, s, 10 * time.Millisecond / time.Duration(s.received)}
+	}
+	return ds, err
+}
+
+type slowNack struct {
+	broker.Delivery
+	log   *nackLog
+	takes time.Duration
+}
+
+func (d *slowNack) Nack(ctx context.Context, delay time.Duration) error {
+	sleep(d.takes)
+	d.log.add(must.Get(d.Message()))
+	return d.Delivery.Nack(ctx, delay)
+}
+
+func TestAStoppingWorkerGivesAKeyBackInItsOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source := &nackLog{Source: newBroker(t, keyMessages("a", 10)...).Source(topic)}
+		consumer := must.Get(yekbar.NewConsumer("inventory", memstore.New(), untilCancelled, yekbar.Config{}))
+		_, stop := startWorker(t, source, consumer, worker.Config{Grace: time.Second})
+		runFor(time.Second)
+		_ = stop() // it reports the handler that was cut off
+
+		must.Succeed(t, checkOrder(&source.callLog, "a", 10))
+	})
+}
