@@ -83,12 +83,18 @@ func (s *Store) migrateLockedMariaDB(ctx context.Context, conn *sql.Conn, target
 		return err
 	}
 	defer undoOrDiscard(ctx, conn, "SET SESSION lock_wait_timeout = @yekbar_table_wait")
-	const set = "SET @yekbar_table_wait = @@lock_wait_timeout, SESSION lock_wait_timeout = %d"
-	if _, err := conn.ExecContext(ctx, fmt.Sprintf(set, wholeSeconds(tableWaitMariaDB))); err != nil {
+	if _, err := conn.ExecContext(ctx, "SET @yekbar_table_wait = @@lock_wait_timeout"); err != nil {
 		return fmt.Errorf("limit the wait for locks: %w", s.explainQuery(ctx, conn, err))
 	}
-	for i := range m.statements {
-		err := whileTableInUse(ctx, tableWaitMariaDB, func() error { return m.execute(ctx, conn, i) })
+
+	for i, statement := range m.statements {
+		err := whileTableInUse(ctx, tableWaitMariaDB, func(failed int) error {
+			limit := wholeSeconds(s.tableWait(statement, tableWaitMariaDB, failed))
+			if _, err := conn.ExecContext(ctx, fmt.Sprintf("SET SESSION lock_wait_timeout = %d", limit)); err != nil {
+				return fmt.Errorf("limit the wait for locks: %w", s.explainQuery(ctx, conn, err))
+			}
+			return m.execute(ctx, conn, i)
+		})
 		if err != nil && !dberr.AlreadyMigrated(err) {
 			return err
 		}

@@ -37,13 +37,14 @@ func (t *transaction) lockMigration() error {
 	return err
 }
 
-// beginStep does the part of a step that needs the migration's lock.
-func (t *transaction) beginStep(step *pgsteps.Step) error {
+// beginStep does the part of a step that needs the migration's lock. failed is for tableWait.
+func (t *transaction) beginStep(step *pgsteps.Step, failed int) error {
 	if step.Inside == "" {
 		return nil
 	}
 	ctx := private(t.ctx)
-	return t.store.stepFailed(ctx, step, withLockTimeoutPostgreSQL(ctx, t.tx, tableWaitPostgreSQL, func() error {
+	limit := t.store.tableWait(step.Inside, tableWaitPostgreSQL, failed)
+	return t.store.stepFailed(ctx, step, withLockTimeoutPostgreSQL(ctx, t.tx, limit, func() error {
 		_, err := t.tx.ExecContext(ctx, step.Inside)
 		return err
 	}))
