@@ -90,11 +90,11 @@ func (c *Consumer[Tx]) setResult(it *item, got Claimed, value []byte) {
 		c.fail(ErrNotHeld, it)
 
 	case it.mayReplace(got):
-		conflict = fmt.Errorf("%w. The claim is that of an ignored message, and the store doesn't follow Claim.Replaces: upgrade the store", it.claim.conflictWith(got))
+		conflict = fmt.Errorf("%w. The claim is that of an ignored message, and the store doesn't follow Claim.Replaces: upgrade the store", it.claim.conflictWith(got, inPayload))
 		it.result = BatchResult{Err: conflict}
 
 	case conflict != nil && ignores(it.skip):
-		// Another payload has this ID, but an ignored message needs no claim of its own.
+		// Another message has this ID, but an ignored message needs no claim of its own.
 		it.ignored = true
 		it.result = BatchResult{Result: Result{Outcome: Applied, Ignored: true}}
 

@@ -12,8 +12,8 @@ import (
 //   - Duplicate: the message was applied before. Change nothing and roll back.
 //   - an error: roll back.
 //
-// It uses m.Identity and m.Fingerprint. While another transaction holds the
-// claim, it waits up to 1 s and then returns ErrInFlight.
+// It uses m.Identity, and compares m.Fingerprint, the type and the origin. While another
+// transaction holds the claim, it waits up to 1 s and then returns ErrInFlight.
 //
 // With a synchronous standby, call AwaitStandby of [StandbyStore] before you
 // acknowledge a duplicate.
@@ -58,7 +58,7 @@ func (c *Consumer[Tx]) claimIn(ctx context.Context, tx Tx, it *item) (Claimed, e
 	// If an ignored message has the claim, a second call replaces it; see ignored.go.
 	got, err := claimFormer(ctx, session, it.claim)
 	if err == nil && it.mayReplace(got) {
-		it.claim.Replaces = got.Result
+		it.claim.replace(got.Result)
 		got, err = claimFormer(ctx, session, it.claim)
 	}
 	if err != nil || !got.Fresh {

@@ -131,7 +131,7 @@ var reasonTexts = map[string]string{
 	yekbar.ReasonSlowTenant:  tr("It waits because other messages of its tenant hang"),
 	yekbar.ReasonAttempts:    tr("It failed as often as the worker allows"),
 	yekbar.ReasonPermanent:   tr("The handler said that a retry doesn’t help"),
-	yekbar.ReasonConflict:    tr("The ID was used before, with another payload"),
+	yekbar.ReasonConflict:    tr("The ID was used before, with another payload, type or origin"),
 	yekbar.ReasonIdentity:    tr("The message has no usable ID"),
 	yekbar.ReasonUndecodable: tr("The delivery could not be decoded"),
 	yekbar.ReasonCrash:       tr("Processes ended while they handled it"),

@@ -35,7 +35,7 @@
 // the message's own failures count, not outages, shutdowns or missing tables.
 // After Config.MaxAttempts the message is dead. It is dead at once if the error
 // is permanent, if it can't be decoded, if it has no usable ID, or if its ID
-// was used with another payload.
+// was used with another payload, type or origin.
 //
 // # Crashes
 //

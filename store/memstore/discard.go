@@ -63,7 +63,7 @@ func (s *Store) Restore(ctx context.Context, consumer, messageID string, by yekb
 			return err
 		}
 		if !claimed {
-			old = claim{fingerprint: slices.Clone(h.Fingerprint), at: s.now()}
+			old = claim{fingerprint: slices.Clone(h.Fingerprint), envelope: h.Envelope(), at: s.now()}
 		}
 		old.state = h.State
 		if h.State == yekbar.StateParked {

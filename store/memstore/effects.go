@@ -29,7 +29,7 @@ func (s session) PlanEffect(ctx context.Context, h *yekbar.HeldMessage, wait tim
 			return yekbar.Claimed{}, err
 		}
 	}
-	got, err := t.claim(ctx, yekbar.Claim{Consumer: h.Consumer, MessageID: h.MessageID, Fingerprint: h.Fingerprint, Wait: wait})
+	got, err := t.claim(ctx, yekbar.Claim{Consumer: h.Consumer, MessageID: h.MessageID, Fingerprint: h.Fingerprint, Envelope: h.Envelope(), Wait: wait})
 	if err != nil || !got.Fresh {
 		return got, err
 	}

@@ -112,8 +112,7 @@ func (s *Store) moveAll(former, name string) {
 		if !ok {
 			return
 		}
-		stored := yekbar.Claimed{State: kept.state, Fingerprint: kept.fingerprint, At: kept.at}
-		if conflict := displaced.AsConflict(h, name, stored); conflict != nil {
+		if conflict := displaced.AsConflict(h, name, kept.claimed()); conflict != nil {
 			conflicts = append(conflicts, conflict)
 		}
 	}
@@ -171,7 +170,7 @@ func (s *Store) holdConflicts(conflicts []*yekbar.HeldMessage) {
 			continue
 		}
 		h.At = s.now()
-		s.claims[k] = claim{state: h.State, fingerprint: h.Fingerprint, at: h.At}
+		s.claims[k] = claim{state: h.State, fingerprint: h.Fingerprint, envelope: h.Envelope(), at: h.At}
 		s.held[k] = copyHeld(*h)
 	}
 }

@@ -44,6 +44,9 @@ func (s session) SetResult(_ context.Context, c yekbar.Claim, result []byte) err
 	}
 
 	own.result = slices.Clone(result)
+	if bytes.HasPrefix(result, []byte(yekbar.IgnoredResult)) {
+		own.envelope = nil
+	}
 	t.claims[k] = own
 	return nil
 }
@@ -154,13 +157,14 @@ func (t *Tx) tryClaim(c yekbar.Claim) (_ yekbar.Claimed, released <-chan struct{
 		return stored.claimed(), nil, nil
 	}
 
-	fresh := claim{state: yekbar.StateApplied, fingerprint: slices.Clone(c.Fingerprint), at: t.s.now()}
+	fresh := claim{state: yekbar.StateApplied, fingerprint: slices.Clone(c.Fingerprint), envelope: slices.Clone(c.Envelope), at: t.s.now()}
 	if c.FromParked {
 		if err := t.s.checkVersion(k, c.Version); err != nil {
 			return yekbar.Claimed{}, nil, t.fail(fmt.Errorf("memstore: claim message %q of consumer %q: %w", c.MessageID, c.Consumer, err))
 		}
-		// The claim keeps the fingerprint of the first delivery.
+		// The claim keeps the fingerprint and the envelope of the first delivery.
 		fresh.fingerprint = stored.fingerprint
+		fresh.envelope = stored.envelope
 	}
 
 	t.claims[k] = fresh
@@ -173,6 +177,7 @@ func (c claim) claimed() yekbar.Claimed {
 	return yekbar.Claimed{
 		State:       c.state,
 		Fingerprint: slices.Clone(c.fingerprint),
+		Envelope:    slices.Clone(c.envelope),
 		Result:      slices.Clone(c.result),
 		At:          c.at,
 	}

@@ -17,6 +17,7 @@ const (
 	readOnlyTransaction        = "25006"
 	invalidStatementName       = "26000"
 	insufficientPrivilege      = "42501"
+	undefinedColumn            = "42703"
 	duplicatePreparedStatement = "42P05"
 	lockNotAvailable           = "55P03"
 	queryCanceled              = "57014"

@@ -90,7 +90,7 @@ func (c *claimer) scanExisting(indices []int, rows pgx.Rows) error {
 			n       int64
 			claimed yekbar.Claimed
 		)
-		if err := rows.Scan(&n, (*string)(&claimed.State), &claimed.Fingerprint, &claimed.Result, &claimed.At); err != nil {
+		if err := rows.Scan(&n, (*string)(&claimed.State), &claimed.Fingerprint, &claimed.Envelope, &claimed.Result, &claimed.At); err != nil {
 			return err
 		}
 		if n < 1 || n > int64(len(indices)) {

@@ -1,6 +1,7 @@
 package pgxstore
 
 import (
+	"bytes"
 	"context"
 	"errors"
 
@@ -93,7 +94,11 @@ func (se *session) SetResult(ctx context.Context, c yekbar.Claim, result []byte)
 	restoreRole := se.ownRole(ctx)
 	defer restoreRole()
 
-	err := queue(ctx, se.tx, se.s.sql.setResult, c.Consumer, c.MessageID, result)
+	statement := se.s.sql.setResult
+	if bytes.HasPrefix(result, []byte(yekbar.IgnoredResult)) {
+		statement = se.s.sql.setIgnored
+	}
+	err := queue(ctx, se.tx, statement, c.Consumer, c.MessageID, result)
 	return statementError(ctx, "store a result", err)
 }
 

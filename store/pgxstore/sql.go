@@ -27,22 +27,23 @@ import (
 // transaction's ID. If no claim is new, claimAll and claimParked return one row
 // whose n is NULL.
 type statements struct {
-	claim        string // consumer, ID, fingerprint, lock_timeout, idle timeout, token
-	claimAll     string // the same, the first three as arrays; yield
+	claim        string // consumer, ID, fingerprint, lock_timeout, idle timeout, token, envelope
+	claimAll     string // the same, with arrays for the claims' values; yield
 	claimPlain   string // as claim, for a message without BEGIN and COMMIT
 	claimParked  string // consumer, ID, lock_timeout, idle timeout, token
 	replaceClaim string // as claim; Claim.Replaces
-	planEffect   string // heldArgs, lock_timeout; with links, schema.Link.Values
+	planEffect   string // heldArgs, lock_timeout, envelope; with links, schema.Link.Values
 	markAndID    string // token, idle timeout, schema.IdleLimit for the statements
 	fetch        string // consumer, ID
 	fetchAll     string // the same as arrays
 	setResult    string // consumer, ID, result
+	setIgnored   string // as setResult; it also removes the envelope
 	state        string // consumer, ID
 
 	raiseVersions string // schema.RaiseVersionsArgs
 
-	hold            string // consumer, ID, state, fingerprint, the states of a claim that is replaced
-	holdOverIgnored string // consumer, ID, state, fingerprint, yekbar.IgnoredResult
+	hold            string // consumer, ID, state, fingerprint, the states of a claim that is replaced, envelope
+	holdOverIgnored string // consumer, ID, state, fingerprint, yekbar.IgnoredResult, envelope
 	holdRow         string // heldArgs
 
 	// consumer, ID
@@ -109,17 +110,17 @@ FROM pg_try_advisory_xact_lock($1::bigint)
 WHERE ` + schema.LimitIdleSQL("$2") + ` IS NOT NULL
   AND ` + schema.LimitStatementsSQL("$3") + ` IS NOT NULL`,
 
-		fetch: r.Replace(`SELECT 1::bigint, p.state, p.fingerprint, r.result, p.processed_at
+		fetch: r.Replace(`SELECT 1::bigint, p.state, p.fingerprint, p.envelope, r.result, p.processed_at
 FROM {processed} p
 LEFT JOIN {results} r ON r.consumer_name = p.consumer_name AND r.message_id = p.message_id
 WHERE p.consumer_name = $1::text AND p.message_id = $2::text`),
 
 		// OFFSET 0 makes the planner look up each claim by its key. Otherwise it
 		// may read the whole table, if its statistics are from an empty one.
-		fetchAll: r.Replace(`SELECT c.n, f.state, f.fingerprint, f.result, f.processed_at
+		fetchAll: r.Replace(`SELECT c.n, f.state, f.fingerprint, f.envelope, f.result, f.processed_at
 FROM unnest($1::text[], $2::text[]) WITH ORDINALITY AS c (consumer_name, message_id, n)
 CROSS JOIN LATERAL (
-  SELECT p.state, p.fingerprint, r.result, p.processed_at
+  SELECT p.state, p.fingerprint, p.envelope, r.result, p.processed_at
   FROM {processed} p
   LEFT JOIN {results} r ON r.consumer_name = p.consumer_name AND r.message_id = p.message_id
   WHERE p.consumer_name = c.consumer_name AND p.message_id = c.message_id
@@ -137,10 +138,10 @@ WHERE consumer_name = $1 AND message_id = $2`),
 
 		// An applied claim becomes a held one only if the handler ended its
 		// transaction: then the claim stands for half a change.
-		hold: r.Replace(`INSERT INTO {processed} AS p (consumer_name, message_id, state, fingerprint)
-VALUES ($1::text, $2::text, $3::text, $4::bytea)
+		hold: r.Replace(`INSERT INTO {processed} AS p (consumer_name, message_id, state, fingerprint, envelope)
+VALUES ($1::text, $2::text, $3::text, $4::bytea, $6::bytea)
 ON CONFLICT (consumer_name, message_id) DO UPDATE
-SET state = excluded.state, fingerprint = excluded.fingerprint, processed_at = clock_timestamp()
+SET state = excluded.state, fingerprint = excluded.fingerprint, envelope = excluded.envelope, processed_at = clock_timestamp()
 WHERE p.state = ANY ($5::text[])`),
 
 		holdOverIgnored: r.Replace(`WITH ignored AS (
@@ -149,7 +150,7 @@ WHERE p.state = ANY ($5::text[])`),
   RETURNING 1
 )
 UPDATE {processed}
-SET state = $3::text, fingerprint = $4::bytea, processed_at = clock_timestamp()
+SET state = $3::text, fingerprint = $4::bytea, envelope = $6::bytea, processed_at = clock_timestamp()
 FROM ignored
 WHERE consumer_name = $1::text AND message_id = $2::text`),
 
@@ -169,6 +170,12 @@ RETURNING ` + scannedHeldColumns),
 		effects: newEffectStatements(r),
 		outbox:  newOutboxStatements(r, links),
 	}
+	s.setIgnored = r.Replace(`WITH dropped AS (
+  UPDATE {processed}
+  SET envelope = NULL
+  WHERE consumer_name = $1 AND message_id = $2 AND envelope IS NOT NULL
+)
+`) + s.setResult
 	s.setClaims(r, links)
 	return s
 }
@@ -185,7 +192,7 @@ func (s *statements) setClaims(r *strings.Replacer, links bool) {
 		// inserts. CASE tests its conditions in order (section 4.2.14 of the
 		// manual), and none of those with NULL is ever true: they are there for
 		// their effects.
-		insert = `INSERT INTO {processed} (consumer_name, message_id, state, fingerprint)
+		insert = `INSERT INTO {processed} (consumer_name, message_id, state, fingerprint, envelope)
 VALUES (
   $1::text,
   $2::text,
@@ -197,7 +204,8 @@ VALUES (
     WHEN {limit statements} IS NULL THEN NULL
     ELSE 'applied'
   END,
-  $3::bytea
+  $3::bytea,
+  $7::bytea
 )`
 
 		// onConflict names the claims' primary key. Only its violation means
@@ -251,19 +259,19 @@ LEFT JOIN ins ON true`
 	}
 	// The handlers of a batch get Claim.Yield, unless the session's limit is shorter.
 	const yield = `CASE
-  WHEN $7::text = '0' OR st.lock::interval BETWEEN '1 ms' AND ($7::text || ' ms')::interval THEN st.lock
-  ELSE $7::text
+  WHEN $8::text = '0' OR st.lock::interval BETWEEN '1 ms' AND ($8::text || ' ms')::interval THEN st.lock
+  ELSE $8::text
 END`
 
 	// The claims are inserted in the order of their keys. So two transactions
 	// with the same messages can't deadlock.
 	s.claimAll = r.Replace(settings("$4", "$5", "$6") + `c AS MATERIALIZED (
   SELECT *
-  FROM unnest($1::text[], $2::text[], $3::bytea[]) WITH ORDINALITY AS c (consumer_name, message_id, fingerprint, n)
+  FROM unnest($1::text[], $2::text[], $3::bytea[], $7::bytea[]) WITH ORDINALITY AS c (consumer_name, message_id, fingerprint, envelope, n)
 ),
 new AS (
-  INSERT INTO {processed} (consumer_name, message_id, state, fingerprint)
-  SELECT c.consumer_name, c.message_id, 'applied', c.fingerprint
+  INSERT INTO {processed} (consumer_name, message_id, state, fingerprint, envelope)
+  SELECT c.consumer_name, c.message_id, 'applied', c.fingerprint, c.envelope
   FROM st, c
   ORDER BY c.consumer_name COLLATE "C", c.message_id COLLATE "C"` + onConflict + `
   RETURNING consumer_name, message_id, processed_at
@@ -286,12 +294,12 @@ ins AS MATERIALIZED (
 	s.replaceClaim = r.Replace(settings("$4", "$5", "$6") + `ignored AS (
   DELETE FROM {results}
   USING st
-  WHERE consumer_name = $1::text AND message_id = $2::text AND result = $7::bytea
+  WHERE consumer_name = $1::text AND message_id = $2::text AND result = $8::bytea
   RETURNING 1
 ),
 ins AS (
   UPDATE {processed}
-  SET fingerprint = $3::bytea, processed_at = clock_timestamp()
+  SET fingerprint = $3::bytea, envelope = $7::bytea, processed_at = clock_timestamp()
   FROM ignored
   WHERE consumer_name = $1::text AND message_id = $2::text
   RETURNING 1::bigint AS n, processed_at
@@ -299,14 +307,14 @@ ins AS (
 
 	link := ""
 	if links {
-		link = effectLink(22)
+		link = effectLink(23)
 	}
 	// A planned effect is a parked message with a claim of its own. Its
 	// transaction has a token and an idle timeout already, or is not the store's.
 	// Without a token the statement takes no advisory lock.
 	s.planEffect = r.Replace(settings("$21", "'0'", "NULL") + `ins AS (
-  INSERT INTO {processed} (consumer_name, message_id, state, fingerprint)
-  SELECT $1::text, $2::text, $3::text, $20::bytea
+  INSERT INTO {processed} (consumer_name, message_id, state, fingerprint, envelope)
+  SELECT $1::text, $2::text, $3::text, $20::bytea, $22::bytea
   FROM st` + onConflict + `
   RETURNING 1::bigint AS n, processed_at
 ),

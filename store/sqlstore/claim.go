@@ -208,7 +208,7 @@ func scanClaimed(row interface{ Scan(...any) error }) (yekbar.Claimed, error) {
 		old yekbar.Claimed
 		at  query.Instant
 	)
-	err := row.Scan(&old.State, &old.Fingerprint, &at, &old.Result)
+	err := row.Scan(&old.State, &old.Fingerprint, &old.Envelope, &at, &old.Result)
 	old.At = at.Time
 	return old, err
 }

@@ -136,7 +136,7 @@ func (t *transaction) discarded(consumer, messageID string) (*yekbar.HeldMessage
 // claimAgain claims a message that was forgotten. It fails if the message was
 // delivered again since then.
 func (t *transaction) claimAgain(h *yekbar.HeldMessage) error {
-	claimed, err := t.claim([]yekbar.Claim{{Consumer: h.Consumer, MessageID: h.MessageID, Fingerprint: h.Fingerprint, Wait: defaultWait}}, h.State)
+	claimed, err := t.claim([]yekbar.Claim{{Consumer: h.Consumer, MessageID: h.MessageID, Fingerprint: h.Fingerprint, Envelope: h.Envelope(), Wait: defaultWait}}, h.State)
 	if err == nil && !claimed[0].Fresh {
 		err = fmt.Errorf("%w: it was delivered again meanwhile", yekbar.ErrNotDiscarded)
 	}

@@ -62,14 +62,14 @@ func (s *txSession) planStatement(ctx context.Context, h *yekbar.HeldMessage, cl
 		afterLock = "\nFROM key_lock"
 	}
 
-	add("claim", `INSERT INTO `+d.claims+` (consumer_name, message_id, fingerprint, state)
-SELECT ?::pg_catalog.text, ?::pg_catalog.text, ?::pg_catalog.bytea, CASE
+	add("claim", `INSERT INTO `+d.claims+` (consumer_name, message_id, fingerprint, envelope, state)
+SELECT ?::pg_catalog.text, ?::pg_catalog.text, ?::pg_catalog.bytea, ?::pg_catalog.bytea, CASE
   WHEN `+saveLockTimeout+` IS NULL THEN NULL
   WHEN pg_catalog.set_config('lock_timeout', ?::pg_catalog.text, true) IS NULL THEN NULL
   ELSE 'parked' END`+afterLock+`
 ON CONFLICT (consumer_name, message_id) DO NOTHING
 RETURNING processed_at, `+resetLockTimeout,
-		claim.Consumer, claim.MessageID, query.BytesOrNull(claim.Fingerprint), lockTimeout(claim.Wait))
+		claim.Consumer, claim.MessageID, query.BytesOrNull(claim.Fingerprint), query.BytesOrNull(claim.Envelope), lockTimeout(claim.Wait))
 
 	held := s.store.heldRow(h, nil)
 	add("held", query.Clauses(

@@ -93,6 +93,7 @@ func (t *transaction) claimToHold(h *yekbar.HeldMessage, want yekbar.Version) (f
 		Consumer:    h.Consumer,
 		MessageID:   h.MessageID,
 		Fingerprint: h.Fingerprint,
+		Envelope:    h.Envelope(),
 		Wait:        defaultWait,
 	}
 	claimed, err := t.claim([]yekbar.Claim{claim}, h.State)
@@ -116,9 +117,9 @@ func (t *transaction) claimToHold(h *yekbar.HeldMessage, want yekbar.Version) (f
 func (t *transaction) replaceHeld(h *yekbar.HeldMessage) (position *int64, err error) {
 	err = t.Exec(query.Clauses(
 		"UPDATE "+t.store.sql.claims,
-		"SET state = ?, fingerprint = ?, processed_at = "+t.store.sql.Now(),
+		"SET state = ?, fingerprint = ?, envelope = ?, processed_at = "+t.store.sql.Now(),
 		query.OfMessage,
-	), string(h.State), query.BytesOrNull(h.Fingerprint), h.Consumer, h.MessageID)
+	), string(h.State), query.BytesOrNull(h.Fingerprint), query.BytesOrNull(h.Envelope()), h.Consumer, h.MessageID)
 	if err != nil {
 		return nil, err
 	}

@@ -170,11 +170,11 @@ func (c *claimer) insertMariaDB(indices []int) error {
 	rows := make([]string, len(indices))
 	for n, i := range indices {
 		claim := c.claims[i]
-		rows[n] = fmt.Sprintf("(%s, %s, '%s', %s)",
-			query.HexText(claim.Consumer), query.HexText(claim.MessageID), c.state, query.HexLiteral(claim.Fingerprint))
+		rows[n] = fmt.Sprintf("(%s, %s, '%s', %s, %s)",
+			query.HexText(claim.Consumer), query.HexText(claim.MessageID), c.state, query.HexLiteral(claim.Fingerprint), query.HexLiteral(claim.Envelope))
 	}
 	insert := query.Clauses(
-		"INSERT INTO "+c.sql.claims+" (consumer_name, message_id, state, fingerprint)",
+		"INSERT INTO "+c.sql.claims+" (consumer_name, message_id, state, fingerprint, envelope)",
 		"VALUES "+strings.Join(rows, ", "),
 	)
 
@@ -228,7 +228,7 @@ func (c *claimer) readOldMariaDB(indices []int) (rest []int, err error) {
 	old := make(map[int]bool)
 	for consumer, ids := range byConsumer {
 		rows, err := c.tx.QueryContext(c.ctx, query.Clauses(
-			"SELECT p.consumer_name, p.message_id, p.state, p.fingerprint, "+c.sql.Micros("p.processed_at")+", r.result",
+			"SELECT p.consumer_name, p.message_id, p.state, p.fingerprint, p.envelope, "+c.sql.Micros("p.processed_at")+", r.result",
 			c.sql.from(),
 			"WHERE p.consumer_name = "+query.HexText(consumer)+" AND p.message_id IN ("+strings.Join(ids, ", ")+")",
 		))
@@ -238,7 +238,7 @@ func (c *claimer) readOldMariaDB(indices []int) (rest []int, err error) {
 				got yekbar.Claimed
 				at  query.Instant
 			)
-			if err := rows.Scan(&key[0], &key[1], &got.State, &got.Fingerprint, &at, &got.Result); err != nil {
+			if err := rows.Scan(&key[0], &key[1], &got.State, &got.Fingerprint, &got.Envelope, &at, &got.Result); err != nil {
 				return err
 			}
 			got.At = at.Time
@@ -265,7 +265,7 @@ func (c *claimer) readOldMariaDB(indices []int) (rest []int, err error) {
 // the newest committed row, which the transaction's own snapshot may not have.
 func (c *claimer) readDuplicateMariaDB(claim yekbar.Claim) (yekbar.Claimed, error) {
 	row := c.tx.QueryRowContext(c.ctx, query.Clauses(
-		"SELECT p.state, p.fingerprint, "+c.sql.Micros("p.processed_at")+", r.result",
+		"SELECT p.state, p.fingerprint, p.envelope, "+c.sql.Micros("p.processed_at")+", r.result",
 		c.sql.from(),
 		"WHERE p.consumer_name = "+query.HexText(claim.Consumer)+" AND p.message_id = "+query.HexText(claim.MessageID),
 		"LOCK IN SHARE MODE",

@@ -168,12 +168,12 @@ func (t *transaction) lockClaims(consumer string, ids []string) (map[string]yekb
 		var id string
 		var c yekbar.Claimed
 		var at query.Instant
-		err := rows.Scan(&id, &c.State, &c.Fingerprint, &at)
+		err := rows.Scan(&id, &c.State, &c.Fingerprint, &c.Envelope, &at)
 		c.At = at.Time
 		claims[id] = c
 		return err
 	}, query.Clauses(
-		"SELECT message_id, state, fingerprint, "+t.store.sql.Micros("processed_at"),
+		"SELECT message_id, state, fingerprint, envelope, "+t.store.sql.Micros("processed_at"),
 		"FROM "+t.store.sql.claims,
 		t.store.sql.ByID(),
 		query.OfConsumer+" AND "+among,

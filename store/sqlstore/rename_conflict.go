@@ -3,7 +3,6 @@ package sqlstore
 import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/displaced"
-	"github.com/yekbar-go/yekbar/internal/run/fingerprints"
 )
 
 // conflictsAmong returns the dead letters for those messages of a consumer that conflict with the
@@ -12,7 +11,8 @@ func (t *transaction) conflictsAmong(consumer, name string, ids []string, lost, 
 	var conflicts []*yekbar.HeldMessage
 	for _, id := range ids {
 		// Most messages are copies, and their payloads needn't be read.
-		if fingerprints.MayMatch(kept[id].Fingerprint, lost[id].Fingerprint) {
+		own := yekbar.Claim{Fingerprint: lost[id].Fingerprint, Envelope: lost[id].Envelope}
+		if own.Conflict(kept[id]) == nil {
 			continue
 		}
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/internal/run/sessions"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -49,6 +50,14 @@ func (s *txSession) SetResult(ctx context.Context, c yekbar.Claim, result []byte
 	_, err := s.store.execIn(ctx, s.tx, s.store.sql.setResult, c.Consumer, c.MessageID, result)
 	if err != nil {
 		return s.failed(fmt.Sprintf("store the result of message %q", c.MessageID), schema.Results, err)
+	}
+
+	// A parked message has an envelope, although c doesn't show it.
+	if messageids.IsIgnored(result) && (c.Envelope != nil || c.FromParked) {
+		_, err := s.store.execIn(ctx, s.tx, s.store.sql.dropEnvelope, c.Consumer, c.MessageID)
+		if err != nil {
+			return s.failed(fmt.Sprintf("note that message %q was ignored", c.MessageID), schema.ProcessedMessages, err)
+		}
 	}
 	return nil
 }

@@ -126,8 +126,8 @@ func pollWhileBusy(ctx context.Context, wait time.Duration, try func() error) er
 // claimOneTextSQLite is a statement that claims one message. Only a violation of the
 // claims' primary key means "duplicate"; that of another key is an error.
 func claimOneTextSQLite(s statements) string {
-	return `INSERT INTO ` + s.claims + ` (consumer_name, message_id, state, fingerprint)
-VALUES (?, ?, ?, ?)
+	return `INSERT INTO ` + s.claims + ` (consumer_name, message_id, state, fingerprint, envelope)
+VALUES (?, ?, ?, ?, ?)
 ON CONFLICT (consumer_name, message_id) DO NOTHING
 RETURNING processed_at`
 }
@@ -139,7 +139,7 @@ func (c *claimer) claimSQLite(indices []int) error {
 		claim := c.claims[i]
 		var at query.Instant
 		err := c.tx.QueryRowContext(c.ctx, c.sql.claimOne,
-			claim.Consumer, claim.MessageID, string(c.state), query.BytesOrNull(claim.Fingerprint),
+			claim.Consumer, claim.MessageID, string(c.state), query.BytesOrNull(claim.Fingerprint), query.BytesOrNull(claim.Envelope),
 		).Scan(&at)
 
 		switch {

@@ -11,13 +11,14 @@ type statements struct {
 
 	claims, results, held string // tables
 
-	claimOne    string // PostgreSQL, SQLite
-	claimMany   string // PostgreSQL
-	readOne     string // PostgreSQL: the claim that made claimOne do nothing
-	readClaim   string // consumer, message ID
-	applyParked string // consumer, message ID
-	deleteHeld  string // consumer, message ID
-	setResult   string // consumer, message ID, result
+	claimOne     string // PostgreSQL, SQLite
+	claimMany    string // PostgreSQL
+	readOne      string // PostgreSQL: the claim that made claimOne do nothing
+	readClaim    string // consumer, message ID
+	applyParked  string // consumer, message ID
+	deleteHeld   string // consumer, message ID
+	setResult    string // consumer, message ID, result
+	dropEnvelope string // consumer, message ID
 
 	raiseVersions string // PostgreSQL: schema.RaiseVersionsArgs
 }
@@ -32,7 +33,7 @@ func newStatements(d Dialect, n schema.Names) statements {
 
 	key := s.Rebind("consumer_name = ? AND message_id = ?")
 	s.readClaim = query.Clauses(
-		"SELECT p.state, p.fingerprint, "+s.Micros("p.processed_at")+", "+s.Bytes("r.result"),
+		"SELECT p.state, p.fingerprint, p.envelope, "+s.Micros("p.processed_at")+", "+s.Bytes("r.result"),
 		s.from(),
 		s.Rebind("WHERE p.consumer_name = ? AND p.message_id = ?"),
 	)
@@ -41,6 +42,7 @@ func newStatements(d Dialect, n schema.Names) statements {
 		"SET state = 'applied', processed_at = "+s.Now(),
 		"WHERE "+key+" AND state = 'parked'",
 	)
+	s.dropEnvelope = query.Clauses("UPDATE "+s.claims, "SET envelope = NULL", "WHERE "+key)
 	s.deleteHeld = query.Clauses("DELETE FROM "+s.held, "WHERE "+key)
 	s.setResult = query.Clauses(
 		"INSERT INTO "+s.results+" (consumer_name, message_id, result)",

@@ -50,6 +50,15 @@ var claimTwins = []twin{
 	{"joins the consumer's name and the ID to one key", []string{"each consumer has its own claims"}, claims(func(c *yekbar.Claim) {
 		c.Consumer, c.MessageID = "", c.Consumer+" "+c.MessageID
 	})},
+	{"stores no envelopes", []string{"envelopes are stored unchanged"}, claims(func(c *yekbar.Claim) { c.Envelope = nil })},
+	{"returns the new envelope instead of the stored one",
+		[]string{"envelopes are stored unchanged", "the claim of an ignored message has no envelope, and its successor has its own"},
+		answers(func(given yekbar.Claim, c *yekbar.Claimed) { c.Envelope = given.Envelope })},
+	{"holds messages without their types", []string{"the claim of a held message has its envelope", "a rename keeps envelopes, and compares them"},
+		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage) (bool, error) {
+			h.Message.Type = ""
+			return r.Hold(ctx, &h)
+		})},
 	{"trims fingerprints", []string{"fingerprints are stored unchanged"}, answers(func(_ yekbar.Claim, c *yekbar.Claimed) {
 		c.Fingerprint = []byte(strings.TrimRight(string(c.Fingerprint), "\x00 "))
 	})},

@@ -141,23 +141,6 @@ func TestAdviceAboutVersions(t *testing.T) {
 func TestAdviceAboutIDs(t *testing.T) {
 	follow(t, []row{
 		{
-			name: "several origins",
-			says: "messages of several origins (SNS topics, exchanges or streams) share one scope",
-			in:   lasting,
-			cause: func(s *site) {
-				s.shape = func(m *yekbar.Message) { m.Header.Add(yekbar.OriginHeader, fmt.Sprint("shop-", s.orders%2)) }
-				deploying(release{})(s)
-			},
-			ways: ways{
-				"ScopeOrigin": func(s *site) {
-					s.changeScope(yekbar.ScopeOrigin, false)
-					s.see(checks, "Config.Scope has changed")
-					confirmIdentity(s)
-				},
-				"IgnoreOrigins": changing(func(r *release) { r.config.IgnoreOrigins = true }),
-			},
-		},
-		{
 			name: "a running consumer gets a second topic",
 			says: "the source reads several topics",
 			in:   refusal,

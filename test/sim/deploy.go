@@ -42,6 +42,9 @@ func (w *world) nextRelease(r release) release {
 			if r.scope = pick(w.random, "own", "global", first.scope); r.scope == "global" && w.on["topic"] {
 				r.scope = "topic"
 			}
+			if r.scope == "global" && w.on["origins"] { // it would make twins duplicates
+				r.scope = "own"
+			}
 		case "Retention":
 			r.keepsLong = !r.keepsLong
 		case "Entity": // messages with versions always need it

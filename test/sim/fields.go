@@ -6,13 +6,18 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
-// This file has the features "payload", "tombstones" and "sameid".
+// This file has the features "payload", "tombstones", "sameid", "types" and "origins".
 
 // sendOrder publishes a message to the consumer "orders". It needs the lock.
 func (w *world) sendOrder(m *yekbar.Message) {
 	key := m.OrderingKey
 	if w.on["payload"] {
 		m.OrderingKey = ""
+	}
+	if w.on["types"] {
+		m.Type = string(m.Payload)
+	} else if w.on["origins"] {
+		m.Header.Set(yekbar.OriginHeader, string(m.Payload))
 	}
 	w.sendWithSameID(m)
 	w.orders.send(m)
@@ -48,10 +53,19 @@ func (w *world) withFields(c yekbar.Config) yekbar.Config {
 	if w.on["tombstones"] || w.on["sameid"] {
 		c.Ignore = func(m *yekbar.Message) bool { return string(m.Payload) == tombstone }
 	}
+	if w.on["types"] || w.on["origins"] {
+		c.Fingerprint = fingerprintOfID
+	}
 	if w.on["foreign"] {
 		c.CheckTenant = w.checkTenant
 	}
 	return c
+}
+
+// fingerprintOfID is a Config.Fingerprint that gives twins the same payload in the consumer's eyes.
+// Their real payloads must differ, because the checks know an item by its payload.
+func fingerprintOfID(m *yekbar.Message) []byte {
+	return (&yekbar.Message{Payload: []byte(m.ID)}).Fingerprint()
 }
 
 // keyOf is Config.OrderingKey. A correction gives a message a key of its own. It takes the lock.

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -27,7 +28,7 @@ func (p *process) typeOf(m *yekbar.Message) (string, error) {
 		}
 	})
 	if !hangs {
-		return "order", nil
+		return cmp.Or(m.Type, "order"), nil
 	}
 
 	sleep(hangsFor)
@@ -38,5 +39,5 @@ func (p *process) typeOf(m *yekbar.Message) (string, error) {
 			p.violate("hanging", "Config.Type of %s has hung for %v, and its health is: %s", p.name, hangsFor, health)
 		}
 	})
-	return "order", nil
+	return cmp.Or(m.Type, "order"), nil
 }

@@ -37,7 +37,7 @@ var table = []Reason{
 	{Name: "crash", MayExpire: true, Text: "processes died while they handled only this message"},
 
 	{
-		Name: "conflict", Text: "its ID was already used with another payload",
+		Name: "conflict", Text: "its ID was already used with another payload, type or origin",
 		Doubt: "a message with the same ID and another payload took effect before",
 	},
 	{

@@ -2,7 +2,7 @@
 //
 // If both names of a consumer have a claim with the same ID, only one claim stays. The held
 // message of the other claim is "displaced". Usually it is a copy, and is deleted too. But if it
-// has another payload, it is kept as a conflict, because the broker counts it as acknowledged.
+// is another message, it is kept as a conflict, because the broker counts it as acknowledged.
 package displaced
 
 import (
@@ -15,11 +15,11 @@ import (
 // AsConflict returns the dead letter that a displaced message becomes, or nil if the message is a
 // copy. name is the consumer's new name, and kept is the claim that stays.
 //
-// The dead letter's ID is made of the message's ID and fingerprint. If that ID has a claim, an
-// earlier move has stored the same conflict, and the store writes nothing. Like every conflict, it
-// doesn't hold its ordering key.
+// The dead letter's ID is made of the message's ID, fingerprint and envelope. If that ID has a
+// claim, an earlier move has stored the same conflict, and the store writes nothing. Like every
+// conflict, it doesn't hold its ordering key.
 func AsConflict(h yekbar.HeldMessage, name string, kept yekbar.Claimed) *yekbar.HeldMessage {
-	own := yekbar.Claim{Consumer: name, MessageID: h.MessageID, Fingerprint: h.Fingerprint}
+	own := yekbar.Claim{Consumer: name, MessageID: h.MessageID, Fingerprint: h.Fingerprint, Envelope: h.Envelope()}
 	conflict := own.Conflict(kept)
 	if conflict == nil {
 		return nil
@@ -27,7 +27,7 @@ func AsConflict(h yekbar.HeldMessage, name string, kept yekbar.Claimed) *yekbar.
 
 	return &yekbar.HeldMessage{
 		Consumer:    name,
-		MessageID:   yekbar.HeldID(fmt.Appendf(nil, "yekbar: displaced\x00%s\x00%x", h.MessageID, h.Fingerprint)),
+		MessageID:   yekbar.HeldID(fmt.Appendf(nil, "yekbar: displaced\x00%s\x00%x%x", h.MessageID, h.Fingerprint, own.Envelope)),
 		State:       yekbar.StateDead,
 		Reason:      yekbar.ReasonConflict,
 		Message:     h.Message,

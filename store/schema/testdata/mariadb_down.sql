@@ -1,3 +1,9 @@
+ALTER TABLE `Shop1_processed_messages`
+  ALTER COLUMN `processed_at` SET DEFAULT (UTC_TIMESTAMP(6)),
+  DROP COLUMN `envelope`;
+
+UPDATE `Shop1_schema_version` SET `version` = 11, `migrated_at` = UTC_TIMESTAMP(6);
+
 ALTER TABLE `Shop1_consumers`
   ALTER COLUMN `first_seen` SET DEFAULT (UTC_TIMESTAMP(6)),
   DROP COLUMN `pass_watermark`;

@@ -395,3 +395,9 @@ UPDATE "main"."Shop1_schema_version" SET version = 10, migrated_at = strftime('%
 ALTER TABLE "main"."Shop1_consumers" ADD COLUMN pass_watermark TEXT;
 
 UPDATE "main"."Shop1_schema_version" SET version = 11, migrated_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now');
+
+-- Hashes of a message's type and origin, which tell it from another message with the same ID and
+-- payload. NULL conflicts with nothing. No row is rewritten.
+ALTER TABLE "main"."Shop1_processed_messages" ADD COLUMN envelope BLOB;
+
+UPDATE "main"."Shop1_schema_version" SET version = 12, migrated_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now');

@@ -3,9 +3,6 @@ package sqs_test
 import (
 	"context"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
-	"strings"
 	"testing"
 	"time"
 
@@ -13,8 +10,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/sqsbroker"
-	"github.com/yekbar-go/yekbar/console"
-	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -26,9 +21,6 @@ func TestTwoSNSTopicsSendTheSameID(t *testing.T) {
 	for name, scope := range map[string]func(*yekbar.Message) string{"ScopeOrigin": yekbar.ScopeOrigin, "ScopeTopic": yekbar.ScopeTopic} {
 		t.Run(name, func(t *testing.T) {
 			mixed := name == "ScopeTopic"
-			if mixed {
-				servers.Long(t) // warnings are stored every 15 s
-			}
 			check := func(err error) {
 				t.Helper()
 				if err != nil {
@@ -48,22 +40,14 @@ func TestTwoSNSTopicsSendTheSameID(t *testing.T) {
 			check(err)
 			w, err := worker.New(source, consumer, worker.Config{})
 			check(err)
-			pages, err := console.New(store, console.Config{User: func(*http.Request) (console.User, bool) { return console.User{Name: "ann", View: true}, true }})
-			check(err)
 			ended := make(chan error, 1)
 			go func() { ended <- w.Run(t.Context()) }()
 			t.Cleanup(func() { check(<-ended) })
 
 			await.Success(t, func() error {
-				if stats := w.Stats(); stats.Acked < 2 || (stats.Applied == 2) == mixed {
+				// With one scope for both topics, the second message is a conflict.
+				if stats := w.Stats(); stats.Acked < 2 || stats.Applied+stats.SetAside != 2 || (stats.SetAside == 1) != mixed {
 					return fmt.Errorf("the worker has %+v", stats)
-				}
-				page := httptest.NewRecorder()
-				pages.ServeHTTP(page, httptest.NewRequest(http.MethodGet, "/consumer?name=orders", nil))
-				for _, shown := range []any{w.Warnings(), doctor.Examine(t.Context(), doctor.Patient{Store: store}), page.Body} {
-					if strings.Contains(fmt.Sprint(shown), "several origins") != mixed {
-						return fmt.Errorf("a warning is wanted: %v; got %v", mixed, shown)
-					}
 				}
 				return nil
 			})

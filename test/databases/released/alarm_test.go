@@ -15,22 +15,23 @@ import (
 
 const pausesEffect = "an effect is paused until you run yekbar recover"
 
-// onEachVersion runs a test with a new firm on each database, with tables of version 6 and
-// with the present ones.
-func onEachVersion(t *testing.T, run func(f *firm)) {
-	for _, version := range []int{6, schema.Version} {
+// onEachVersion runs a test with a new firm on each database, for backups of several versions of
+// the tables. Those of version 6 can't store an alarm.
+func onEachVersion(t *testing.T, run func(f *firm, version int)) {
+	for _, version := range []int{6, schema.Version - 1, schema.Version} {
 		t.Run(fmt.Sprint("version ", version), func(t *testing.T) {
 			t.Parallel()
-			onEachDatabase(t, func(t *testing.T, d drivers.Driver) { run(newFirm(t, d, version)) })
+			onEachDatabase(t, func(t *testing.T, d drivers.Driver) { run(newFirm(t, d, schema.Version), version) })
 		})
 	}
 }
 
-// outdatedBackup makes a backup with waiting calls. Then it migrates, makes these calls, and
-// handles more orders.
-func (f *firm) outdatedBackup(program string) servers.Backup {
+// outdatedBackup makes a backup with waiting calls, and with tables of a version. Then it
+// migrates, makes these calls, and handles more orders.
+func (f *firm) outdatedBackup(program string, version int) servers.Backup {
 	f.Helper()
 	f.leaveCallsWaiting(program)
+	must.Succeed(f, f.store.MigrateTo(f.Context(), version))
 	backup := servers.Dump(f.T, f.url)
 	must.Succeed(f, f.store.Migrate(f.Context()))
 	p := f.launch(program).works()
@@ -47,6 +48,7 @@ func (f *firm) wantAlarm(program string, orders int) {
 	if f.number("SELECT version FROM {schema_version}") == 6 { // these tables store only the pause
 		check = "restore"
 	}
+	must.Succeed(f, f.store.Migrate(f.Context()))
 	if all := f.complaints(); !slices.ContainsFunc(all, func(x doctor.Finding) bool { return x.Check == check && x.Level == doctor.Problem }) {
 		f.Errorf("doctor has no problem in the check %q: %v", check, all)
 	}
@@ -60,8 +62,12 @@ func (f *firm) wantAlarm(program string, orders int) {
 
 func TestARealRestoreRaisesTheAlarmAtTheStart(t *testing.T) {
 	t.Parallel()
-	onEachVersion(t, func(f *firm) {
-		f.restore(f.outdatedBackup(current))
+	onEachVersion(t, func(f *firm, version int) {
+		f.restore(f.outdatedBackup(current, version))
+		if version < schema.Version {
+			f.launch(current).fails("run yekbar migrate")
+			must.Succeed(f, f.store.Migrate(f.Context()))
+		}
 		f.launch(current).fails(pausesEffect)
 		f.wantAlarm(current, f.orders)
 	})
@@ -70,11 +76,11 @@ func TestARealRestoreRaisesTheAlarmAtTheStart(t *testing.T) {
 func TestARealRestoreRaisesTheAlarmInARunningWorker(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
-	onEachVersion(t, func(f *firm) {
+	onEachVersion(t, func(f *firm, version int) {
 		if f.dialect == schema.SQLite {
 			f.Skip("an open file can't be replaced")
 		}
-		backup := f.outdatedBackup(current)
+		backup := f.outdatedBackup(current, version)
 		charged := f.orders
 		f.config.NoCalls = true
 		p := f.launch(current).books()

@@ -8,8 +8,9 @@
 // release run beside new ones. So the newest folder also has the statements that the release
 // executes, and the tests execute them on the migrated tables.
 //
-// upgrade_test.go migrates while the package shop runs a worker and a relay. Its long
-// test builds that package and the program from the release's commit, which needs git.
+// upgrade_test.go migrates while the package shop runs a worker and a relay. It builds that
+// package from the release's commit, which needs git. The packages events and ledger show that
+// both releases find each other's claims and fingerprints.
 //
 // Processes of the package billing go through the changes of ordinary days: deploys beside
 // processes of the release (rolling_test.go), events that lose nothing (harmless_test.go), and

@@ -34,8 +34,8 @@ func TestOnlyTheGuardNeedsItsTable(t *testing.T) {
 				t.Errorf("the worker ended with error %v, want %v", err, want)
 			}
 			cancel()
-			must.Succeed(s, user.store.Register(t.Context(), yekbar.Registration{Consumer: "new", FormerNames: []string{"old"}}))
 			must.Succeed(s, s.store.Migrate(t.Context()))
 		}
+		must.Succeed(s, user.store.Register(t.Context(), yekbar.Registration{Consumer: "new", FormerNames: []string{"old"}}))
 	})
 }

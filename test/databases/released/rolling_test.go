@@ -78,7 +78,7 @@ func (f *firm) renameAndReverse(old string, names *[]string) {
 
 func TestTheAlarmPausesAnEffectOfTheRelease(t *testing.T) {
 	besideRelease(t, func(f *firm, old string) {
-		f.restore(f.outdatedBackup(old))
+		f.restore(f.outdatedBackup(old, schema.Version))
 		f.launch(current).fails(pausesEffect)
 		f.wantAlarm(old, f.orders)
 	})

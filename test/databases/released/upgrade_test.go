@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -39,16 +40,17 @@ func (s *site) buildsIndex() string {
 	return "CREATE INDEX"
 }
 
-// This release's worker and relay run on tables of version 4, and while these are migrated.
+// The worker and the relay of the release run on tables of version 4, and while these are migrated.
 func TestWorkGoesOnDuringTheMigration(t *testing.T) {
 	t.Parallel()
+	released := checkOut(t).buildService("shop", shopMain)
 	drivers.These(t, append(onServers, "modernc"), func(t *testing.T, d drivers.Driver) {
 		longOnMariaDB(t, d)
-		upgrade(newSite(t, d, 4), "", d.SQL, 1000)
+		upgrade(newSite(t, d, 4), released, d.SQL, 1000)
 	})
 }
 
-// So do the worker and the relay of the release, on each version of the tables that it accepts.
+// So they do on each version of the tables that the release accepts, and with many claims.
 // Its program accepts the new tables.
 //
 // test/databases/BENCHMARKS.md has the longest times without a commit for version 4.
@@ -129,9 +131,12 @@ func upgrade(s *site, program, driver string, claims int) (user *site) {
 	s.mustGoOn(service)
 	must.Succeed(s, service.stop())
 
-	service = user.startShop(program, driver) // at its start a consumer checks the tables
-	s.mustGoOn(service)
-	must.Succeed(s, service.stop())
+	// At its start a consumer checks the tables. The release must start again, and then today's shop.
+	for _, next := range []string{program, ""} {
+		service = user.startShop(next, driver)
+		s.mustGoOn(service)
+		must.Succeed(s, service.stop())
+	}
 
 	s.wantMigrated()
 	s.wantEachStepOnce()
@@ -160,10 +165,11 @@ func upgrade(s *site, program, driver string, claims int) (user *site) {
 // The wrong twin: a tool executes the printed SQL as it is. The workers then stand still behind it.
 func TestPlainMigrationStallsTheWork(t *testing.T) {
 	t.Parallel()
+	released := checkOut(t).buildService("shop", shopMain)
 	drivers.These(t, onServers, func(t *testing.T, d drivers.Driver) {
 		longOnMariaDB(t, d)
 		s := newSite(t, d, 4)
-		service := s.startShop("", d.SQL)
+		service := s.startShop(released, d.SQL)
 		s.mustGoOn(service)
 		statements, err := schema.Statements(s.dialect, schema.Names{}, 4, schema.Version)
 		must.Succeed(s, err)
@@ -203,10 +209,9 @@ func TestInterruptedMigrationIsFinished(t *testing.T) {
 		if first.wait() == nil {
 			t.Fatal("the interrupted migration returned no error")
 		}
-		if f := s.finding("schema"); f.Level != doctor.Warning || !strings.Contains(f.Text, "have version 4") || !strings.Contains(f.Mend, "yekbar migrate") {
+		if f := s.finding("schema"); f.Level != doctor.Problem || !strings.Contains(f.Text, "have version 4") || !strings.Contains(f.Mend, "yekbar migrate") {
 			t.Errorf("after the interruption doctor says: %v", f)
 		}
-		must.Succeed(s, s.store.Check(t.Context()))
 		var all []*job
 		for range 4 {
 			all = append(all, s.start(s.newStore().Migrate))
@@ -261,14 +266,6 @@ func TestRightsToTheNewTablesAreOptional(t *testing.T) {
 			t.Helper()
 			s.exec(strings.Split(strings.TrimSuffix(grants, ";"), ";")...)
 		}
-		admin, _ := dbadmin.Of(abilities.Of(user.store).SQL)
-		must.Succeed(s, admin.CheckTables(t.Context(), user.store))
-		grants, err := admin.Grant(t.Context())
-		must.Succeed(s, err)
-		paste(grants) // fails if it names a table that version 4 lacks
-		if f := user.finding("rights"); f.Level != doctor.OK {
-			t.Errorf("before the migration doctor says: %v", f)
-		}
 		must.Succeed(s, s.store.Migrate(t.Context()))
 		must.Succeed(s, user.store.Check(t.Context()))
 		f := user.finding("rights")
@@ -282,39 +279,66 @@ func TestRightsToTheNewTablesAreOptional(t *testing.T) {
 	})
 }
 
-func TestVersion3IsRefused(t *testing.T) {
+func TestOlderTablesAreRefused(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, drivers.Named(t, "modernc"), 3)
-	admin, _ := dbadmin.Of(abilities.Of(s.store).SQL)
-	if err := s.store.Check(t.Context()); !errors.Is(err, yekbar.ErrSchema) || admin.CheckTables(t.Context(), s.store) == nil || s.finding("schema").Level != doctor.Problem {
-		t.Errorf("Check, CheckTables or doctor accepts version 3; Check returned error %v", err)
+	for version := 1; version < schema.Version; version++ {
+		s := newSite(t, drivers.Named(t, "modernc"), version)
+		admin, _ := dbadmin.Of(abilities.Of(s.store).SQL)
+		consumer := must.Get(yekbar.NewConsumer("shop", s.store, yekbar.Ignore, yekbar.Config{}))
+		_, processErr := consumer.Process(t.Context(), &yekbar.Message{ID: "m"})
+		if !errors.Is(processErr, yekbar.ErrNotMigrated) || yekbar.CountsAsAttempt(processErr) {
+			t.Errorf("version %d: Process returned error %v, want ErrNotMigrated and no attempt", version, processErr)
+		}
+
+		for who, said := range map[string]any{
+			"a consumer": processErr,
+			"the shop":   s.startShop("", s.driver.SQL).wait(),
+			"a command":  admin.CheckTables(t.Context(), s.store),
+			"doctor":     s.finding("schema").Mend,
+		} {
+			if !strings.Contains(fmt.Sprint(said), "run yekbar migrate") {
+				t.Errorf("version %d: %s says %v, want the advice to migrate", version, who, said)
+			}
+		}
 	}
 }
 
-// A running store notices when the tables go up or down, also with one connection.
-func TestStoreFollowsTheVersion(t *testing.T) {
+// Each handler holds the table of claims. These take longer than a migration usually waits, and
+// they overlap, so one of them is always open.
+func TestMigrationPassesSlowHandlers(t *testing.T) {
 	t.Parallel()
-	drivers.Each(t, func(t *testing.T, d drivers.Driver) {
-		s := newSite(t, d, 4)
-		use := func() error { _, err := s.store.PruneMinutes(t.Context(), time.Now()); return err }
-		wantNotMigrated := func(when string) {
-			t.Helper()
-			if err := use(); !errors.Is(err, yekbar.ErrNotMigrated) || !errors.Is(err, yekbar.ErrSchema) || !strings.Contains(err.Error(), "yekbar migrate") {
-				t.Errorf("%s: error %v, want ErrNotMigrated", when, err)
+	drivers.These(t, onServers, func(t *testing.T, d drivers.Driver) {
+		longOnMariaDB(t, d)
+		s := newSite(t, d, 11)
+		takes := 400 * time.Millisecond
+		if s.dialect == schema.MariaDB {
+			takes = 2 * time.Second
+		}
+
+		// A new transaction begins long before the previous one ends.
+		begun := make(chan struct{})
+		noteBegun := sync.OnceFunc(func() { close(begun) })
+		load := s.start(func(ctx context.Context) error {
+			var handlers sync.WaitGroup
+			defer handlers.Wait()
+			for wait.For(ctx, takes/4) {
+				handlers.Go(func() {
+					tx, err := s.db.BeginTx(ctx, nil)
+					if err != nil {
+						return // the load has ended
+					}
+					defer tx.Rollback()
+					if _, err := tx.ExecContext(ctx, s.sql("SELECT 1 FROM {processed_messages}")); err == nil {
+						noteBegun()
+						wait.For(ctx, takes)
+					}
+				})
 			}
-		}
-		other := s.newStore()
-		wantNotMigrated("on version 4")
-		must.Succeed(s, other.Migrate(t.Context()))
-		must.Succeed(s, use())
-		must.Succeed(s, s.store.MigrateTo(t.Context(), 4))
-		wantNotMigrated("after the store has migrated down")
-		must.Succeed(s, s.store.Migrate(t.Context()))
-		must.Succeed(s, use())
-		must.Succeed(s, other.MigrateTo(t.Context(), 4))
-		if err := use(); !errors.Is(err, yekbar.ErrSchema) {
-			t.Errorf("the first use after another process has migrated down: error %v, want ErrSchema", err)
-		}
-		wantNotMigrated("the second use")
+			return nil
+		})
+		<-begun
+
+		must.Succeed(s, s.store.Migrate(wait.WithLimit(t.Context(), 30*time.Second)), load.stop())
+		s.wantMigrated()
 	})
 }

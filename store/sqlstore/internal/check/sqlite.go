@@ -54,7 +54,7 @@ func (c *Checker) rebuildClaimsSQLite() (string, error) {
 	const columns = "CAST(consumer_name AS TEXT), CAST(message_id AS TEXT), state, CAST(fingerprint AS BLOB)"
 	return strings.Join([]string{
 		"BEGIN IMMEDIATE",
-		"CREATE TEMP TABLE kept_claims AS SELECT " + columns + ", CAST(COALESCE(processed_at, " + c.sql.Now() + ") AS TEXT) FROM " + c.claims,
+		"CREATE TEMP TABLE kept_claims AS SELECT " + columns + ", CAST(COALESCE(processed_at, " + c.sql.Now() + ") AS TEXT), CAST(envelope AS BLOB) FROM " + c.claims,
 		"DROP TABLE " + c.claims,
 		create,
 		"INSERT OR IGNORE INTO " + c.claims + " SELECT * FROM temp.kept_claims",

@@ -33,11 +33,11 @@ func TestMigrations(t *testing.T) {
 	defer pool.Close()
 	must.Succeed(t, pgxstore.New(pool, pgxstore.Config{}).Check(t.Context()))
 
-	page.Must("yekbar migrate --to 9 --force")
+	page.Must("yekbar migrate --to 11 --force")
 	page.Run("psql")
 	page.Run("yekbar migrate --database postgres:// --print --goose --from")
 	page.Run("psql")
-	page.Must(`yekbar migrate --print --from 9 | psql "$DATABASE_URL" -v ON_ERROR_STOP=1 --single-transaction -f -`)
+	page.Must(`yekbar migrate --print --from 11 | psql "$DATABASE_URL" -v ON_ERROR_STOP=1 --single-transaction -f -`)
 	must.Succeed(t, pgxstore.New(pool, pgxstore.Config{}).Check(t.Context()))
 
 	wantRefusalWithoutTables(t, page)
