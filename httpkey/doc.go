@@ -21,8 +21,8 @@
 // A status below 400 commits the change. Any other status, an error and a panic
 // roll it back, and the key can be used again.
 //
-// A key belongs to one caller, one HTTP method and one route. [Handler.ServeHTTP]
-// lists the answers that the Handler gives by itself.
+// A key belongs to one caller, one HTTP method and one route. It stays known if a deploy
+// widens the route's pattern. [Handler.ServeHTTP] lists the answers that the Handler gives by itself.
 //
 // The service also deletes old keys. Without the package service, make the Handler with [New],
 // and call [Handler.Run] to delete them.

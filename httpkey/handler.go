@@ -42,6 +42,7 @@ type Handler[Tx any] struct {
 	can      *abilities.Set
 	serve    HandlerFunc[Tx]
 	config   Config
+	routes   routes
 	figures  figures
 	warnings warning.Set
 	hangs    hang.Watch
@@ -70,6 +71,7 @@ func New[Tx any](name string, s yekbar.Store[Tx], serve HandlerFunc[Tx], c Confi
 		return nil, fmt.Errorf("yekbar/httpkey: can't create handler %q: %w", name, err)
 	}
 	h.consumer = consumer
+	h.routes = routes{can: h.can, name: name, retention: c.Retention, timeout: consumer.Timeout(), turn: make(chan struct{}, 1)}
 	h.figures.init(name, h.can, c, h.Warnings)
 	return h, nil
 }
@@ -90,7 +92,8 @@ type exchange struct {
 	request *http.Request
 	answer  *answer // nil: none yet, or the HandlerFunc failed
 
-	markFailed atomic.Bool // see markIfIDsAreDerived
+	markFailed  atomic.Bool   // see markIfIDsAreDerived
+	secondClaim *yekbar.Claim // nil unless a deploy has widened the route; see widened.go
 }
 
 type exchangeKey struct{}
@@ -127,7 +130,7 @@ func (h *Handler[Tx]) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	x := &exchange{request: r}
-	result, err := h.consumer.Process(context.WithValue(r.Context(), exchangeKey{}, x), m)
+	result, err := h.process(x, m)
 	wasErased := result.Outcome == yekbar.Duplicate && errors.As(err, new(*yekbar.ErasedError))
 	if wasErased {
 		err = nil
@@ -149,6 +152,10 @@ func (h *Handler[Tx]) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (h *Handler[Tx]) call(ctx context.Context, tx Tx, m *yekbar.Message) ([]byte, error) {
 	x := ctx.Value(exchangeKey{}).(*exchange)
 	x.answer = nil
+	if err := h.claimSecond(ctx, tx, x); err != nil {
+		return nil, err
+	}
+
 	r := x.request.Clone(ctx) // a call must not see what an earlier one changed
 	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(m.Payload)), int64(len(m.Payload))
 	defer func() {
@@ -180,7 +187,8 @@ func (h *Handler[Tx]) call(ctx context.Context, tx Tx, m *yekbar.Message) ([]byt
 	if a.means >= http.StatusBadRequest {
 		return nil, errRefused
 	}
-	return a.encode(), nil
+	stored := a.encode()
+	return stored, h.answerSecond(ctx, tx, x, stored)
 }
 
 // replay sends the stored answer. There is none if the HandlerFunc ended its

@@ -69,7 +69,7 @@ func (h *Handler[Tx]) readRequest(w http.ResponseWriter, r *http.Request) (*yekb
 		return nil, refused
 	}
 	return &yekbar.Message{ // as dead letters show it, see Handler.replay
-		ID: key, Source: escape(r.Method + ":" + routeOf(r.Pattern)), Topic: cmp.Or(r.Pattern, h.consumer.Name()),
+		ID: key, Source: sourceOfRoute(r.Method, r.Pattern), Topic: cmp.Or(r.Pattern, h.consumer.Name()),
 		Subject: uri, Header: yekbar.Header{{Name: callerHeader, Value: []byte(escape(caller))}}, Payload: body,
 	}, nil
 }
@@ -109,6 +109,9 @@ func keyOf(values []string) (key string, ok bool) {
 	}
 	return key, len(key) <= maxKey && strings.Trim(key, " ") != ""
 }
+
+// sourceOfRoute returns the Source of a request's message, which ties its key to a route.
+func sourceOfRoute(method, pattern string) string { return escape(method + ":" + routeOf(pattern)) }
 
 var wildcardName = regexp.MustCompile(`\{[^{}.$]+`)
 

@@ -43,6 +43,9 @@ type Settings struct {
 	Queues   []string  `json:"queues,omitempty"`
 	QueuesAt time.Time `json:"queues_at,omitzero"`
 
+	// Routes says when an HTTP handler has last noted the use of each pattern of a route.
+	Routes map[string]time.Time `json:"routes,omitempty"`
+
 	// PushLimit is the delivery limit of a broker that goes on delivering in a pause, or 0.
 	PushLimit int `json:"push_limit,omitempty"`
 
