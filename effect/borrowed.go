@@ -23,7 +23,7 @@ func (e *Effect[Tx]) checkBorrowed(ctx context.Context, session yekbar.Session, 
 		return checkAuthor(ctx, session, cause, claim, got)
 	case chosenids.Contains(id, cause.Message.ID):
 		author := chosenids.AuthorOf(cause)
-		if first := e.sent.First(chosenids.HashOf(claim.MessageID), author); !got.Fresh && !first.Is(author) {
+		if first := e.borrowers.First(chosenids.HashOf(claim.MessageID), author); !got.Fresh && !first.Is(author) {
 			messageids.MemoryFrom(ctx).Warner.Warn(chosenids.SharedEffectID, "message", cause.MessageID, "effect", e.Name(), "effect_message", claim.MessageID)
 		}
 	}

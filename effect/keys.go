@@ -73,6 +73,3 @@ func checkBorrowedKey(ctx context.Context, session yekbar.Session, claim yekbar.
 	}
 	return err
 }
-
-// sentKeys has the authors of IDs that contain m.ID; see borrowed.go.
-type sentKeys = chosenids.Recent[chosenids.Author]

@@ -88,4 +88,6 @@
 // request. A random value or a row's number changes when the request runs again after a
 // restore, and the receiver then applies the message twice. A row's number can also go to
 // another request, whose message then has an old ID.
+//
+// [Outbox.Add] refuses an ID if it sees that the receiver would lose or double the message.
 package outbox
