@@ -1,6 +1,7 @@
 package advice
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -28,6 +29,7 @@ func (c effectConfig) Validate() error {
 func TestAdviceAboutConfigs(t *testing.T) {
 	const gateway = "the gateway checks senders"
 	someDay := time.Unix(1, 0)
+	ask := func(context.Context, *effect.Call) ([]byte, bool, error) { return nil, false, nil }
 
 	for _, c := range []struct {
 		says         string
@@ -47,6 +49,8 @@ func TestAdviceAboutConfigs(t *testing.T) {
 		{"to a million", effectConfig{Rate: 1e9}, effectConfig{Rate: 1e6}},
 		{"or Forever", effectConfig{Repeat: -1}, effectConfig{Repeat: effect.Forever}},
 		{"not longer than Config.Timeout", effectConfig{Repeat: time.Second}, effectConfig{Repeat: time.Hour}},
+		{"remove Ask", effectConfig{Repeat: effect.Forever, Ask: ask}, effectConfig{Repeat: effect.Forever}},
+		{"remove Repeat", effectConfig{Repeat: effect.Forever, Ask: ask}, effectConfig{Ask: ask}},
 		{"remove them", effectConfig{Consumer: yekbar.Config{Type: yekbar.FromJSON("kind")}}, effectConfig{}},
 		{"in the consumer that plans", effectConfig{Consumer: yekbar.Config{Entity: yekbar.EntityFromJSON("a", "b")}}, yekbar.Config{Entity: yekbar.EntityFromJSON("a", "b")}},
 
