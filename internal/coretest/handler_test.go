@@ -115,7 +115,7 @@ func TestIgnoredTypesAndTies(t *testing.T) {
 		"nil with ErrNoEntity":  {paidOr(returns(nil)), none, "paid/a/0 sent/a/1", "paid/a/0", "", 0},
 		"a fallback that works": {paidOr(save), entity, "paid/a/0 sent/a/1 /a/2", "/a/2", "", 0},
 		"no type, Ignore":       {paidOr(yekbar.Ignore), nil, "/a/1 /a/2", "", "", 2},
-		"no type, nil":          {paidOr(returns(nil)), nil, "/a/1 /a/2", "", "no type", 0},
+		"no type, nil":          {paidOr(returns(nil)), nil, "/a/1 /a/2", "", "", 2},
 		"a tie":                 {save, entity, "paid/a/1 sent/a/1 open/a/1", "open/a/1", "same version", 0},
 		"a broken tie":          {breaksTies, entity, "paid/a/1 open/a/1", "paid/a/1", "", 0},
 		"a tie in order":        {breaksTies, entity, "open/a/1 paid/a/1", "paid/a/1", "", 0},

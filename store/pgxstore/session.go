@@ -109,19 +109,23 @@ var _ interface {
 	WatchUse() func() bool
 } = (*session)(nil)
 
-// WatchUse returns a function that reports whether the transaction was used since. The
-// consumer finds handlers with it that ignore a message without saying so.
+// WatchUse returns a function that reports whether the transaction was used since, or may
+// have been. The consumer finds handlers with it that ignore a message without saying so.
 func (se *session) WatchUse() func() bool {
 	tx := storeTx(se.tx)
+	if tx == nil {
+		return func() bool { return true } // only the store's own transactions count statements
+	}
+
 	count := func() (sentAndQueued [2]int) {
-		if tx == nil || tx.lock() != nil {
+		if tx.lock() != nil {
 			return sentAndQueued
 		}
 		defer tx.mu.Unlock()
 		return [2]int{tx.uses, len(tx.queue)}
 	}
 	before := count()
-	return func() bool { return count() != before || (tx != nil && tx.connUsed.Load()) }
+	return func() bool { return count() != before || tx.connUsed.Load() }
 }
 
 // Execute runs the statements of a StatementHandler in the open transaction. The consumer needs

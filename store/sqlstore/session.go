@@ -68,12 +68,12 @@ var (
 	_ sessions.UseWatcher                 = (*txSession)(nil)
 )
 
-// WatchUse returns a function that reports whether the transaction was used since. The
-// consumer finds handlers with it that ignore a message without saying so.
+// WatchUse returns a function that reports whether the transaction was used since, or may
+// have been. The consumer finds handlers with it that ignore a message without saying so.
 func (s *txSession) WatchUse() func() bool {
 	t := s.store.transactionOf(s.tx)
 	if t == nil || t.guard == nil {
-		return func() bool { return false } // only the guard sees statements
+		return func() bool { return true } // only the guard sees statements
 	}
 	before := t.guard.uses.Load()
 	return func() bool { return t.guard.uses.Load() != before }

@@ -136,8 +136,9 @@ func sessionShowsMistakes[Tx any](e *env[Tx]) {
 
 		used := s.WatchUse()
 		err = e.Add(ctx, tx, "n", 1)
-		missedUse := !used() && !e.fixture.Unguarded
-		if missedUse || s.WatchUse()() {
+		// A store that can't see statements must always report a use.
+		falseUse := s.WatchUse()() && !e.fixture.Unguarded
+		if !used() || falseUse {
 			e.Errorf("WatchUse reports %v after a statement, and %v without one", used(), s.WatchUse()())
 		}
 		return err

@@ -21,7 +21,14 @@ func orderMany(s *site) { s.order(many) }
 func TestAdviceAboutTypes(t *testing.T) {
 	kind := yekbar.FromJSON("kind")
 	readKind := changing(func(r *release) { r.config.Type = kind })
-	notPlaced := func(m *yekbar.Message) bool { return m.Type != "placed" }
+	hasNoType := func(m *yekbar.Message) bool { return m.Type == "" }
+
+	typed := func(transportType string, r release) func(*site) {
+		return func(s *site) {
+			s.shape = func(m *yekbar.Message) { m.Type = transportType }
+			deploying(r)(s)
+		}
+	}
 
 	// The orders come after the repair, because nothing brings an ignored message back.
 	ignoring := func(transportType string, r release) func(*site) {
@@ -36,10 +43,10 @@ func TestAdviceAboutTypes(t *testing.T) {
 	follow(t, []row{
 		{
 			name:  "the path has a capital letter",
-			says:  "Config.Type finds no type in messages that have its field in other upper and lower case",
-			in:    lasting,
-			cause: ignoring("event", release{config: yekbar.Config{Type: yekbar.FromJSON("Kind")}, handler: onlyPlaced(yekbar.Ignore)}),
-			ways:  ways{"correct it": readKind},
+			says:  "The payload has that field in other upper and lower case",
+			in:    logs,
+			cause: typed("event", release{config: yekbar.Config{Type: yekbar.FromJSON("Kind")}, handler: onlyPlaced(yekbar.Ignore)}),
+			ways:  ways{"correct it": steps(readKind, replayAll)},
 		},
 		{
 			name:  "the path is wrong",
@@ -56,33 +63,30 @@ func TestAdviceAboutTypes(t *testing.T) {
 			},
 		},
 		{
-			name:  "Ignore tests the wrong type",
-			says:  "Config.Ignore tests for a type that Config.Type reads",
-			in:    lasting,
-			cause: ignoring("event", release{config: yekbar.Config{Type: kind, Ignore: notPlaced}}),
-			ways: ways{"call the function": func(s *site) {
-				s.shape = func(m *yekbar.Message) { m.Type = "event" }
-				s.current.config.Ignore = func(m *yekbar.Message) bool {
-					found, _ := kind(m)
-					return found != "placed"
-				}
-				restart(s)
-			}},
+			name:  "the messages have none",
+			says:  "the message has no type, so it may be one that has a handler",
+			in:    logs,
+			cause: typed("", release{handler: onlyPlaced(doNothing)}),
+			ways:  ways{"read it from the payload": steps(readKind, replayAll)},
 		},
 		{
-			name:  "the messages have none",
-			says:  "messages have no type, so yekbar.ByType gives them to the handler",
-			in:    lasting,
-			cause: ignoring("", release{handler: onlyPlaced(doNothing)}),
-			ways: ways{
-				"read it from the payload": readKind,
-				"let the producer send it": func(s *site) {
-					s.shape = func(m *yekbar.Message) { m.Type = "placed" }
-					restartAsTold(s)
-				},
+			name: "pings have none",
+			says: "skip them with Config.Ignore",
+			in:   logs,
+			cause: func(s *site) {
+				s.publish(&yekbar.Message{ID: "ping", Topic: "orders"})
+				typed("placed", release{handler: onlyPlaced(doNothing)})(s)
 			},
+			ways: ways{"skip them": steps(changing(func(r *release) { r.config.Ignore = hasNoType }), replayAll)},
 		},
 	})
+}
+
+// replayAll replays the consumer's dead letters.
+func replayAll(s *site) {
+	plan, err := s.operator().PlanReplay(s.Context(), operate.Choice{Consumer: "stock", All: true}, operate.ReplayOptions{})
+	apply(s, plan, err)
+	s.pass(moment)
 }
 
 // onlyPlaced gives the shop's handler one type, and all others to the fallback.
@@ -95,8 +99,12 @@ func doNothing(context.Context, tx, *yekbar.Message) error { return nil }
 func TestAdviceAboutVersions(t *testing.T) {
 	versioned := yekbar.Config{Type: yekbar.FromJSON("kind"), Entity: yekbar.EntityFromJSON("customer", "version")}
 	inOrder := worker.Config{Concurrency: 1}
-	viewed := func(id string, version int) *yekbar.Message {
-		return &yekbar.Message{ID: id, Topic: "orders", Payload: fmt.Appendf(nil, `{"kind":"viewed","customer":"ada","version":%d}`, version)}
+	viewed := func(customer string, version int) *yekbar.Message {
+		payload := fmt.Appendf(nil, `{"kind":"viewed","customer":%q,"version":%d}`, customer, version)
+		return &yekbar.Message{ID: "view of " + customer, Topic: "orders", Payload: payload}
+	}
+	skipsViews := func(book handler) handler {
+		return yekbar.ByType(map[string]handler{"placed": book, "viewed": doNothing})
 	}
 
 	follow(t, []row{
@@ -105,13 +113,14 @@ func TestAdviceAboutVersions(t *testing.T) {
 			says: "a handler returns nil for types that it ignores",
 			in:   lasting,
 			cause: func(s *site) {
-				s.publish(viewed("first view", 0))
-				s.deploy(release{config: versioned, worker: inOrder, handler: onlyPlaced(doNothing)})
+				deploying(release{config: versioned, worker: inOrder, handler: skipsViews})(s)
+				s.publish(viewed("bob", 1))
+				s.pass(moment)
 			},
 			ways: ways{"use yekbar.Ignore": func(s *site) {
 				s.current.handler = onlyPlaced(yekbar.Ignore)
 				restart(s)
-				s.publish(viewed("second view", 100))
+				s.publish(viewed("ada", 100))
 			}},
 		},
 		{
@@ -171,9 +180,7 @@ func TestAdviceAboutIDs(t *testing.T) {
 				s.see(lasting, "Config.ID or the IDs of the messages have changed")
 				confirmIdentity(s)
 
-				plan, err := s.operator().PlanReplay(s.Context(), operate.Choice{Consumer: "stock", All: true}, operate.ReplayOptions{})
-				apply(s, plan, err)
-				s.pass(moment)
+				replayAll(s)
 				s.sendCopies()
 			}},
 		},

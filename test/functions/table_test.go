@@ -216,8 +216,9 @@ var ofConsumers = []function{{
 		{"it tests the type of the payload", "done: [paid]", func(l *lab) {
 			l.consume(book, yekbar.Config{ID: order, Type: action, Ignore: isNotPaid, Fingerprint: yekbar.NoFingerprint}, eventsOfAnOrder()...)
 		}},
-		{"the transport has a type too", "it gets the transport's type", func(l *lab) {
-			l.consume(book, yekbar.Config{Type: action, Ignore: isNotPaid}, events(1, `{"action": "paid"}`)...)
+		{"it tests for a missing type", "done: [a]", func(l *lab) {
+			hasNoType := func(m *message) bool { return m.Type == "" }
+			l.consume(book, yekbar.Config{Type: action, Ignore: hasNoType}, typed("", event("a", "1", `{"action": "paid"}`)), typed("", event("b", "2", "{}")))
 		}},
 		{"it tests the type of the transport", "done: [b]", func(l *lab) {
 			l.consume(book, yekbar.Config{Type: action, Ignore: isNotPaid}, event("a", "1", `{"action": "new"}`), typed("paid", event("b", "2", `{"action": "new"}`)))

@@ -16,9 +16,10 @@ type Executor[Statement any] interface {
 	Execute(ctx context.Context, statements []Statement) error
 }
 
-// A UseWatcher can tell whether a handler has used its transaction. The consumer needs that to warn
-// of a handler that ignores a message without returning yekbar.ErrIgnored.
+// A UseWatcher can tell whether a handler has used its transaction. The consumer needs that to
+// notice a handler that ignores a message without returning yekbar.ErrIgnored.
 type UseWatcher interface {
 	// WatchUse returns a function that reports whether the transaction was used after this call.
+	// In doubt it reports true, because false can roll the handler's change back.
 	WatchUse() (used func() bool)
 }
