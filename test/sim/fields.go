@@ -10,6 +10,7 @@ import (
 
 // sendOrder publishes a message to the consumer "orders". It needs the lock.
 func (w *world) sendOrder(m *yekbar.Message) {
+	w.stampOrder(m)
 	key := m.OrderingKey
 	if w.on["payload"] {
 		m.OrderingKey = ""

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 
@@ -28,7 +27,7 @@ func (p *process) typeOf(m *yekbar.Message) (string, error) {
 		}
 	})
 	if !hangs {
-		return cmp.Or(m.Type, "order"), nil
+		return p.typeInPayload(m), nil
 	}
 
 	sleep(hangsFor)
@@ -39,5 +38,5 @@ func (p *process) typeOf(m *yekbar.Message) (string, error) {
 			p.violate("hanging", "Config.Type of %s has hung for %v, and its health is: %s", p.name, hangsFor, health)
 		}
 	})
-	return cmp.Or(m.Type, "order"), nil
+	return p.typeInPayload(m), nil
 }

@@ -157,12 +157,12 @@ func (w *world) newProcess(slot int, name string, r release) *process {
 	p.shop = p.app.Keyed("shop", p.serve, httpkey.Config{Caller: httpkey.Anyone, Timeout: timeout})
 	if slot == 0 || !w.oneConsumer {
 		wc := wc
-		if wc.FormerNames = r.formerNames(consumerRole); w.on["retention"] {
+		if wc.FormerNames = r.formerNames(consumerRole); w.on["retention"] && !w.datesCopies() {
 			wc.AllowShortRetention = "the simulation wants late duplicates"
 		}
 		wc.TakesOver = r.takesOver
 		p.orders = p.subscribe(w.orders)
-		p.app.Consume(r.name[consumerRole], service.OpenSource(p.ctx, p.app, opener[broker.Source](p, brokerDown), p.maybePushed(p.orders)), p.handle, p.consumerConfig(yc), wc)
+		p.app.Consume(r.name[consumerRole], service.OpenSource(p.ctx, p.app, opener[broker.Source](p, brokerDown), p.maybePushed(p.orders)), p.ordersHandler(), p.consumerConfig(yc), wc)
 	}
 	if w.on["effects"] {
 		wc := wc

@@ -115,5 +115,5 @@ func (p *process) consumerConfig(c yekbar.Config) yekbar.Config {
 	if p.on["hanging"] {
 		c.Type = p.typeOf
 	}
-	return p.withFields(c)
+	return p.withDoubts(p.withFields(c))
 }

@@ -49,7 +49,13 @@ func (p *process) subscribe(to *subscription) *source {
 	return s
 }
 
-func (s *source) Capabilities() broker.Capabilities { return s.caps }
+func (s *source) Capabilities() broker.Capabilities {
+	caps := s.caps
+	if s.p.lacksPlaces() {
+		caps.StableID = false
+	}
+	return caps
+}
 
 func (s *source) QueueIDs() []string { return s.Positioner.(broker.Distinct).QueueIDs() }
 

@@ -36,6 +36,7 @@ type item struct {
 	sent          int           // how often the broker has delivered it, with a delivery limit
 	spent         bool          // that limit is reached, or the process of a webhook has ended, so it may be lost
 	takes         time.Duration // in its handler; 0: a random time
+	producedAt    time.Time     // when it was first published
 	freeSince     time.Time     // see checkProgress
 	tenant        string        // as Config.Tenant has last returned it
 	entity        yekbar.Entity

@@ -144,6 +144,11 @@ func (w *world) run(t *testing.T, db *Database) {
 		w.deliverAgain()
 		w.finish()
 	}
+	if w.datesCopies() {
+		w.pause(2 * retention)
+		w.locked(w.sendExpiredCopies)
+		w.finish()
+	}
 	w.locked(func() { w.halted = true })
 	close(end)
 	supervisors.Wait()
