@@ -74,9 +74,9 @@ func TestSQLStoreCheck(t *testing.T) {
 	lite := changes{
 		"a trigger": {"CREATE TRIGGER swallow BEFORE INSERT ON yekbar_processed_messages BEGIN SELECT RAISE(IGNORE); END"},
 		"not strict": {"DROP TABLE yekbar_processed_messages",
-			"CREATE TABLE yekbar_processed_messages (consumer_name TEXT NOT NULL, message_id TEXT NOT NULL, state TEXT NOT NULL, fingerprint BLOB, processed_at TEXT, PRIMARY KEY (consumer_name, message_id)) WITHOUT ROWID"},
+			"CREATE TABLE yekbar_processed_messages (consumer_name TEXT NOT NULL, message_id TEXT NOT NULL, state TEXT NOT NULL, fingerprint BLOB, processed_at TEXT, envelope BLOB, PRIMARY KEY (consumer_name, message_id)) WITHOUT ROWID"},
 		"a collation that merges case": {"DROP TABLE yekbar_processed_messages",
-			"CREATE TABLE yekbar_processed_messages (consumer_name TEXT NOT NULL, message_id TEXT NOT NULL COLLATE NOCASE, state TEXT NOT NULL, fingerprint BLOB, processed_at TEXT, PRIMARY KEY (consumer_name, message_id)) STRICT, WITHOUT ROWID"},
+			"CREATE TABLE yekbar_processed_messages (consumer_name TEXT NOT NULL, message_id TEXT NOT NULL COLLATE NOCASE, state TEXT NOT NULL, fingerprint BLOB, processed_at TEXT, envelope BLOB, PRIMARY KEY (consumer_name, message_id)) STRICT, WITHOUT ROWID"},
 		"another unique key": {"CREATE UNIQUE INDEX another ON yekbar_processed_messages (fingerprint)"},
 		"newer tables":       {"UPDATE yekbar_schema_version SET version = 99, min_compatible = 99"},
 	}

@@ -234,11 +234,11 @@ func TestSQLStoreEffectsAfterMigration(t *testing.T) {
 	t.Parallel()
 	drivers.Each(t, func(t *testing.T, d drivers.Driver) {
 		o := newOperatorTest(t, d)
+		o.park("m-1")
+		o.park("m-2")
 		if err := o.MigrateTo(o.Context(), 3); err != nil {
 			t.Fatal(err)
 		}
-		o.park("m-1")
-		o.park("m-2")
 		if err := o.Migrate(o.Context()); err != nil {
 			t.Fatal(err)
 		}
