@@ -32,6 +32,7 @@ type Broker struct {
 	table     string               // the quoted name of the table for messages
 	writeLock chan struct{}        // SQLite: has a value while one of this Broker's goroutines writes
 	isVitess  atomic.Pointer[bool] // nil until the server has told it
+	isDurable atomic.Bool          // MariaDB or MySQL has passed checkDurable
 
 	mu      sync.Mutex
 	sources map[*Source]struct{}

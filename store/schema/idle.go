@@ -30,10 +30,13 @@ func IdleLimit(ctx context.Context) time.Duration {
 
 // LimitIdleSQL returns an expression that sets the idle limit of a PostgreSQL transaction. A
 // shorter limit of the session stays. millis is a placeholder or a quoted number, and '0'
-// changes nothing. The expression is never NULL.
+// sets no limit. The expression is never NULL.
+//
+// Every claim has this expression, and so does the start of Yekbar's own transactions. So it also
+// contains [DurableSQL].
 func LimitIdleSQL(millis string) string {
 	millis += "::pg_catalog.text"
-	return lowerSQL("idle_in_transaction_session_timeout", millis, millis)
+	return "CASE WHEN " + DurableSQL + " THEN " + lowerSQL("idle_in_transaction_session_timeout", millis, millis) + " END"
 }
 
 // LimitStatementsSQL is like [LimitIdleSQL], but limits each statement of the transaction. millis

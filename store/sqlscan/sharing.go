@@ -96,12 +96,18 @@ func Lasting(sql string) string {
 			return "CREATE TEMPORARY"
 		}
 		for _, name := range s.Calls {
-			if name == "set_config" || name == "pg_notify" {
+			if (name == "set_config" && !onlyMakesDurable(sql)) || name == "pg_notify" {
 				return name
 			}
 		}
 	}
 	return ""
+}
+
+// onlyMakesDurable reports whether a text's only set_config is Yekbar's own, which the claim of the
+// transaction has run already.
+func onlyMakesDurable(sql string) bool {
+	return strings.Contains(sql, schema.DurableSQL) && strings.Count(sql, "set_config") == 1
 }
 
 // LastingPostgreSQL returns one row if the transaction has used a temporary table, or has

@@ -50,3 +50,13 @@ func TestValuesLeaveNoState(t *testing.T) {
 		}
 	}
 }
+
+// Outbox messages and those of the queue table must not keep messages from sharing a transaction.
+func TestDurableCommitsLeaveNoState(t *testing.T) {
+	if got := sqlscan.Lasting("INSERT INTO t VALUES (1) RETURNING " + schema.DurableSQL); got != "" {
+		t.Errorf("got %q, want no state", got)
+	}
+	if got := sqlscan.Lasting("SELECT set_config('role', 'clerk', true) WHERE " + schema.DurableSQL); got != "set_config" {
+		t.Errorf("got %q, want set_config", got)
+	}
+}

@@ -64,6 +64,7 @@ func (s *txSession) planStatement(ctx context.Context, h *yekbar.HeldMessage, cl
 
 	add("claim", `INSERT INTO `+d.claims+` (consumer_name, message_id, fingerprint, envelope, state)
 SELECT ?::pg_catalog.text, ?::pg_catalog.text, ?::pg_catalog.bytea, ?::pg_catalog.bytea, CASE
+  WHEN NOT `+schema.DurableSQL+` THEN NULL
   WHEN `+saveLockTimeout+` IS NULL THEN NULL
   WHEN pg_catalog.set_config('lock_timeout', ?::pg_catalog.text, true) IS NULL THEN NULL
   ELSE 'parked' END`+afterLock+`

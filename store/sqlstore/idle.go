@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/sql/dbserver"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlconn"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
@@ -80,6 +81,11 @@ type customBeginner interface{ BeginWith(text string) }
 func (t *transaction) limitUnguarded() (after string, err error) {
 	if t.guard != nil {
 		return "", nil
+	}
+
+	// A guard would have done this when it set the connection up.
+	if t.store.dialect == SQLite {
+		return "", dbserver.SyncSQLite(t.ctx, t.conn)
 	}
 
 	if t.store.dialect == MariaDB {

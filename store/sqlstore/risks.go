@@ -23,8 +23,7 @@ func (s *Store) Risks(ctx context.Context) (risks []yekbar.Warning, err error) {
 // readRisks asks the database for its part of Risks.
 func (s *Store) readRisks(ctx context.Context) (risks []yekbar.Warning, err error) {
 	target, err := s.vitessTarget(ctx)
-	var statement, mend string
-	text := "this program's commits are not durable, so a failure of the database can lose acknowledged work"
+	var statement, text, mend string
 	switch {
 	case err != nil:
 		return risks, err
@@ -33,12 +32,10 @@ func (s *Store) readRisks(ctx context.Context) (risks []yekbar.Warning, err erro
 		text = "Vitess ignores the store's isolation level and its limits on waits for locks, so transactions can read old rows or wait too long"
 		mend = "start vtgate with --enable-system-settings"
 	case s.dialect == PostgreSQL:
-		statement = "SELECT 1 FROM pg_catalog.current_setting('synchronous_commit') s WHERE s = 'off' OR s = 'local' AND " + query.HasStandby
+		statement = "SELECT 1 FROM pg_catalog.current_setting('synchronous_commit') s WHERE s = 'local' AND " + query.HasStandby
+		text = "this program's commits don't wait for the synchronous standby, so a failover can lose acknowledged work"
 		mend = "set synchronous_commit to on, in the program's URL, for its role and for the database"
-	case s.dialect == SQLite && s.db != nil && guardDriverOf(s.db) == nil: // the guard sets FULL
-		statement = "SELECT 1 FROM pragma_synchronous WHERE synchronous < 2"
-		mend = "open the file with sqlstore.Open, or with synchronous=FULL"
-	default: // the settings of MariaDB are global
+	default:
 		return risks, nil
 	}
 	err = s.read(ctx, func(*sql.Rows) error {

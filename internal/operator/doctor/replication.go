@@ -66,7 +66,7 @@ func (e *examination) judgeReplication(setting, commit string, replicas []replic
 	case len(names) == 0:
 		e.add("replication", Warning, "set synchronous_standby_names, or be ready to run yekbar recover after a failover",
 			"the standbys are asynchronous: a failover can lose acknowledged messages")
-	case commit == "off" || commit == "local":
+	case commit == "local":
 		e.add("replication", Warning, "set synchronous_commit to on for this role or database",
 			"synchronous_commit is %s, so COMMIT doesn't wait for the standby: a failover can lose acknowledged messages", commit)
 	case ready == 0:

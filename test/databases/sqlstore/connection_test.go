@@ -101,7 +101,7 @@ func TestSQLStoreLeavesAReadOnlyServer(t *testing.T) {
 				d := drivers.Named(t, c.driver)
 				db := d.Open(t, d.DSN(t), guarded)
 				db.SetMaxOpenConns(1)
-				store := sqlstore.New(db, d.Dialect, sqlstore.Config{})
+				store := sqlstore.New(db, d.Dialect, sqlstore.Config{AllowUnguarded: "the test compares both kinds of pool"})
 				if err := store.Migrate(t.Context()); err != nil {
 					t.Fatal(err)
 				}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -85,33 +84,30 @@ func TestAdviceAboutTheJournalOfSQLite(t *testing.T) {
 }
 
 // Only the program knows its own URL, so its workers store this warning for doctor and the overview.
-func TestAdviceAboutCommitsThatAreNotDurable(t *testing.T) {
-	const warning = "this program's commits are not durable"
+func TestAdviceAboutCommitsThatSkipTheStandby(t *testing.T) {
+	const warning = "this program's commits don't wait for the synchronous standby"
 	servers.Long(t)
-	each(t, slices.Concat(onSQLite, onPostgreSQL), func(s *site) {
-		s.migrate()
-		risky, advice := "synchronous_commit=off", "set synchronous_commit to on, in the program's URL"
-		open := s.open
-		if s.dialect == schema.SQLite {
-			risky, advice = "_pragma=synchronous(NORMAL)", "open the file with sqlstore.Open"
-			open = func() store { return s.plainStore("a test") }
-		}
+	t.Parallel()
+	primary := servers.StartPostgreSQL(t, servers.Options{Settings: map[string]string{"synchronous_commit": "on"}})
+	servers.StartPostgreSQLStandby(t, primary, servers.Options{})
+	s := newSite(t, "pgxstore", driverOf(t, "pgxstore").On(primary.NewDatabase))
+	s.migrate()
+	setSystem("synchronous_standby_names = '*'")(s)
 
-		option(risky)(s)
-		p := s.start(open())
-		s.order("a")
-		p.awaitLog(advice)
-		s.awaitDoctor(warning, true)
-		p.stop()
+	option("synchronous_commit=local")(s)
+	p := s.start(s.open())
+	s.order("a")
+	p.awaitLog("set synchronous_commit to on, in the program's URL")
+	s.awaitDoctor(warning, true)
+	p.stop()
 
-		editURL("commit=off", "commit=on")(s)
-		p = s.start(s.open())
-		s.order("a", "b")
-		p.awaitIdle()
-		s.awaitDoctor(warning, false)
-		s.wantTimes(1, "a", "b")
-		if strings.Contains(p.logged(), warning) {
-			s.Error("the new process warns too")
-		}
-	})
+	editURL("commit=local", "commit=on")(s)
+	p = s.start(s.open())
+	s.order("a", "b")
+	p.awaitIdle()
+	s.awaitDoctor(warning, false)
+	s.wantTimes(1, "a", "b")
+	if strings.Contains(p.logged(), warning) {
+		s.Error("the new process warns too")
+	}
 }

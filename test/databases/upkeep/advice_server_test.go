@@ -76,7 +76,6 @@ func TestAdviceAboutPostgreSQL(t *testing.T) {
 	followOn(t, "pgxstore", primary, []advice{
 		{name: "fsync", cause: setSystem("fsync = off"), doctor: "set both to on", follow: setSystem("fsync = on")},
 		{name: "full pages", cause: setSystem("full_page_writes = off"), doctor: "set both to on", follow: setSystem("full_page_writes = on")},
-		{name: "commits", cause: setForDatabase("synchronous_commit = off"), doctor: "set synchronous_commit to on", follow: setForDatabase("synchronous_commit = on")},
 		{
 			name: "isolation", cause: setForDatabase("default_transaction_isolation = serializable"),
 			doctor: "pgxstore's handlers use it unless Config.Isolation is set", follow: setForDatabase("default_transaction_isolation = 'read committed'"),
@@ -144,7 +143,11 @@ func TestAdviceAboutMariaDB(t *testing.T) {
 			refusal: fmt.Sprint("set it to at least ", sqlsize.MinPacket), follow: set(fmt.Sprint("max_allowed_packet = ", sqlsize.MinPacket)),
 		},
 		{name: "isolation", cause: set("TRANSACTION ISOLATION LEVEL READ UNCOMMITTED"), doctor: "set it to READ-COMMITTED", follow: set("TRANSACTION ISOLATION LEVEL READ COMMITTED")},
-		{name: "the log", cause: set("innodb_flush_log_at_trx_commit = 2"), doctor: "set it to 1: a crash", follow: set("innodb_flush_log_at_trx_commit = 1")},
+		{name: "the log", cause: set("innodb_flush_log_at_trx_commit = 2"), doctor: "set it to 1: a power cut", follow: set("innodb_flush_log_at_trx_commit = 1")},
+		{
+			name: "the log in memory", cause: set("innodb_flush_log_at_trx_commit = 0"),
+			refusal: "run SET GLOBAL innodb_flush_log_at_trx_commit = 1", follow: set("innodb_flush_log_at_trx_commit = 1"),
+		},
 		{name: "the binary log", cause: set("sync_binlog = 0"), doctor: "set it to 1: a power cut", follow: set("sync_binlog = 1")},
 		{
 			name: "an old transaction", doctor: "end it: KILL",

@@ -31,9 +31,18 @@ func Insert(d query.Dialect, a outbox.Addition) (text func(n int) string, argsOf
 		state, due = "CASE WHEN "+at+" > "+d.Now()+" THEN 'scheduled' ELSE 'waiting' END", at
 		when = []any{d.TimeValue(a.NotBefore), d.TimeValue(a.NotBefore)}
 	}
+
+	// The transaction may be the user's own, and a relay must not publish a row that a crash takes back.
+	firstState := state
+	if d.Kind == schema.PostgreSQL {
+		firstState = "CASE WHEN " + schema.DurableSQL + " THEN " + state + " END"
+	}
+
 	text = func(n int) string {
-		row := "(" + state + ", " + due + ", " + sqltext.Marks(len(addedColumns)) + "), "
-		rows := strings.TrimSuffix(strings.Repeat(row, n), ", ")
+		row := func(state string) string {
+			return "(" + state + ", " + due + ", " + sqltext.Marks(len(addedColumns)) + ")"
+		}
+		rows := row(firstState) + strings.Repeat(", "+row(state), n-1)
 		return "INSERT INTO " + d.Table(schema.OutboxMessages) + " (state, due_at, " + strings.Join(addedColumns, ", ") + ") VALUES " + rows
 	}
 	return text, func(m *yekbar.Message) []any {
