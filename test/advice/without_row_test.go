@@ -31,8 +31,6 @@ var withoutRow = map[string][]string{
 		"is behind its rows",
 		"wait for VACUUM",
 		"choose a quiet time and run VACUUM",
-		"take search_path out of its URL",
-		"has the name of Yekbar's schema",
 	},
 
 	// No row follows these.

@@ -31,14 +31,17 @@ func (e *examination) postgresql() {
 	e.judge(isolation != "read committed", "isolation", Warning,
 		"set it to read committed for this role or database. If you need this level, keep it, and retry your own transactions (ClaimTx) after serialization failures",
 		"default_transaction_isolation is %s; pgxstore's handlers use it unless Config.Isolation is set; sqlstore sets its own level", isolation)
+	if commit == "off" { // see schema.DurableSQL
+		commit = "on for Yekbar's commits"
+	}
 	switch {
 	case storage != "": // its storage has the place of a synchronous standby, and the server's own disk is a cache
-		e.judge(commit == "off" || commit == "local", "durability", Warning, "set synchronous_commit to on for this role or database: a crash can lose acknowledged messages",
+		e.judge(commit == "local", "durability", Warning, "set synchronous_commit to on for this role or database: a crash can lose acknowledged messages",
 			"%s keeps commits in its own storage, without fsync; synchronous_commit is %s", storage, commit)
 	case fsync == "off" || fullPages == "off":
 		e.add("durability", Problem, "set both to on: a power cut can lose acknowledged messages, or the whole database", "fsync is %s, full_page_writes is %s", fsync, fullPages)
 	default:
-		e.judge(commit == "off", "durability", Warning, "set synchronous_commit to on for this role or database: a crash can lose acknowledged messages", "fsync is on, synchronous_commit is %s", commit)
+		e.ok("durability", "fsync is on, synchronous_commit is %s", commit)
 	}
 	if storage == "" {
 		e.replication(commit)
@@ -48,7 +51,6 @@ func (e *examination) postgresql() {
 	} else {
 		e.skipped("pooler", "run yekbar doctor", "only the command looks for a pooler")
 	}
-	e.searchPath()
 	e.oldestPostgreSQL()
 	e.sizePostgreSQL()
 }

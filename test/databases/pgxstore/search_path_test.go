@@ -1,17 +1,18 @@
 package pgxstore_test
 
 import (
+	"errors"
 	"net/url"
 	"strings"
 	"testing"
 
-	"github.com/yekbar-go/yekbar/internal/operator/doctor"
+	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
 // Roles belong to the whole server, so NAME stands for "yekbar", as a role and as the schema.
-func TestDoctorFindsHiddenTables(t *testing.T) {
+func TestARoleWhoseTablesYekbarsSchemaHidesIsRefused(t *testing.T) {
 	t.Parallel()
 	const (
 		orders  = "CREATE TABLE public.orders (); ALTER TABLE public.orders OWNER TO NAME;"
@@ -44,33 +45,33 @@ func TestDoctorFindsHiddenTables(t *testing.T) {
 				check(err)
 			}
 			check(pgxstore.New(admin, pgxstore.Config{Schema: role}).Migrate(t.Context()))
-			run("CREATE ROLE NAME LOGIN PASSWORD 'NAME'; GRANT ALL ON SCHEMA NAME, public TO NAME;" + c.setup)
+			run("CREATE ROLE NAME LOGIN PASSWORD 'NAME'; GRANT ALL ON SCHEMA NAME, public TO NAME; GRANT ALL ON ALL TABLES IN SCHEMA NAME TO NAME;" + c.setup)
 			defer run("DROP OWNED BY NAME; DROP ROLE NAME")
 			asRole, err := url.Parse(database)
 			check(err)
 			asRole.User = url.UserPassword(role, role)
 
-			wantFinding := func(want string) (mend string) {
-				for who, address := range map[string]string{"another role": database, "the role": asRole.String()} {
-					pool, err := pgxstore.Open(t.Context(), address)
-					check(err)
-					var got string
-					for _, f := range doctor.Examine(t.Context(), doctor.Patient{Store: pgxstore.New(pool, pgxstore.Config{Schema: role})}) {
-						if f.Check == "search path" {
-							got, mend = f.Text, f.Mend
-						}
-					}
-					pool.Close()
-					if !strings.Contains(got, want) || want == "" && got != "" {
-						t.Fatalf("as %s, doctor says %q, want %q", who, got, want)
-					}
-				}
-				return mend
+			// Each start has a new session, and so the role's present path.
+			start := func(address string) error {
+				pool, err := pgxstore.Open(t.Context(), address)
+				check(err)
+				defer pool.Close()
+				return pgxstore.New(pool, pgxstore.Config{Schema: role}).Check(t.Context())
 			}
-			if _, cure, ok := strings.Cut(wantFinding(c.want), "ALTER"); ok || c.want != "" {
-				run("ALTER" + cure)
-				wantFinding("")
+			check(start(database)) // another role
+
+			refusal := start(asRole.String())
+			if c.want == "" {
+				check(refusal)
+				return
 			}
+			if !errors.Is(refusal, yekbar.ErrEnvironment) || !strings.Contains(refusal.Error(), c.want) {
+				t.Fatalf("got %v, want a refusal with %q", refusal, c.want)
+			}
+
+			_, cure, _ := strings.Cut(refusal.Error(), "ALTER")
+			run("ALTER" + cure)
+			check(start(asRole.String()))
 		})
 	}
 }

@@ -25,15 +25,12 @@ func TestExampleRefusesAnExpiredKey(t *testing.T) {
 func TestExampleKeepsItsTablesAsRoleYekbar(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
-	startTwice := func(s *shop, orders int) {
-		s.env = append(s.env, "PGOPTIONS=-c search_path=yekbar,public") // as for that role
-		for _, customer := range []string{"a", "b"} {
-			s.launch()
-			s.order(customer)
-			s.shutDown()
-		}
-		s.await("SELECT count(*) FROM public.orders", orders)
+	s := exampleShop(t)
+	s.env = append(s.env, "PGOPTIONS=-c search_path=yekbar,public") // as for that role
+	for _, customer := range []string{"a", "b"} {
+		s.launch()
+		s.order(customer)
+		s.shutDown()
 	}
-	t.Run("as it is", func(t *testing.T) { startTwice(exampleShop(t), 2) })
-	t.Run("without the schema's name", func(t *testing.T) { startTwice(exampleShop(t, edit{"schema.sql", "public.orders", "orders"}), 1) })
+	s.await("SELECT count(*) FROM public.orders", 2)
 }
