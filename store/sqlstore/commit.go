@@ -41,7 +41,13 @@ func (t *transaction) finish(commit bool, err error) error {
 
 	// Wake the relays and effects even if COMMIT fails, because the server may have committed.
 	defer t.ring()
-	return t.commit()
+	err = t.commit()
+
+	// Unless COMMIT is known to have succeeded, a retry could repeat such a change: see engines.go.
+	if err != nil && t.namedTableWithoutRollback() {
+		return withBoundary(changeStays(), err)
+	}
+	return err
 }
 
 // closeTx ends the *sql.Tx over a guarded connection, without sending anything.

@@ -29,7 +29,7 @@ func (e *examination) mariadb() {
 	}
 	var flush int
 	if e.ask("durability", []any{&flush}, "SELECT @@innodb_flush_log_at_trx_commit") {
-		e.judge(flush != 1, "durability", Warning, "set it to 1: a crash can lose acknowledged messages", "innodb_flush_log_at_trx_commit is %d", flush)
+		e.judge(flush != 1, "durability", Warning, "set it to 1: a power cut can lose acknowledged messages", "innodb_flush_log_at_trx_commit is %d", flush)
 	}
 	var binlog bool
 	if e.ask("durability", []any{&binlog, &flush}, "SELECT @@log_bin, @@sync_binlog") && binlog {
@@ -52,7 +52,7 @@ func (e *examination) engines() {
 	}
 	if len(tables) > 0 {
 		e.add("engines", Warning, "if handlers change them, run "+strings.Join(repairs, "; "),
-			"these tables can't roll back, so each retry of a message would change them again: %s", strings.Join(tables, ", "))
+			"these tables can't roll back, so a failed message becomes a dead letter, and a message whose process dies changes them again: %s", strings.Join(tables, ", "))
 	}
 }
 
