@@ -84,7 +84,7 @@ func (s *site) start(r release) *pod {
 		return nil, nil
 	}, nil, r.charges, r.caller)
 	p.app.Consume(cmp.Or(r.consumer, "stock"), cmp.Or(r.source, s.broker.Source("orders")), func(ctx context.Context, tx tx, m *yekbar.Message) error {
-		return cmp.Or(book(ctx, tx, m), p.charges.Plan(ctx, tx, &yekbar.Message{ID: m.ID}))
+		return cmp.Or(book(ctx, tx, m), p.charges.Plan(ctx, tx, &yekbar.Message{ID: "order" + m.ID}))
 	}, r.config, r.worker)
 	ctx, cancel := context.WithCancel(s.Context())
 	ended := make(chan error, 1)
@@ -141,8 +141,8 @@ func (s *site) booked(id string) int {
 func (s *site) wantExact(orders int) {
 	s.Helper()
 	for n := range orders {
-		if id := fmt.Sprint(n + 1); s.booked(id) != 1 || s.charged(id) != 1 {
-			s.Fatalf("order %s was booked %d times, and charged %d times", id, s.booked(id), s.charged(id))
+		if id := fmt.Sprint(n + 1); s.booked(id) != 1 || s.charged("order"+id) != 1 {
+			s.Fatalf("order %s was booked %d times, and charged %d times", id, s.booked(id), s.charged("order"+id))
 		}
 	}
 }
