@@ -16,11 +16,12 @@ type sender struct {
 }
 
 // checkChosen refuses a chosen ID that would make the receiver drop a message, or apply it twice.
-// hasDefaultSource says that m.Source is the name of the consumer.
-func (h *history) checkChosen(handler ids, m *yekbar.Message, hasDefaultSource bool) error {
+// source is that of the message or of the Config; if it is "", the consumer's name takes its place.
+func (h *history) checkChosen(handler ids, m *yekbar.Message, source string) error {
 	if handler.memory == nil {
 		return nil
 	}
+	hasDefaultSource := source == ""
 	transportID := handler.cause.Message.ID
 	isBorrowed := m.ID == transportID || chosenids.Contains(m.ID, transportID)
 	if !isBorrowed && !hasDefaultSource {
@@ -37,9 +38,10 @@ func (h *history) checkChosen(handler ids, m *yekbar.Message, hasDefaultSource b
 		if err := h.checkSender(handler.cause, installation, m); err != nil {
 			return err
 		}
+		source = sourceOf(handler.cause.Consumer)
 	}
 	if isBorrowed {
-		return h.checkBorrower(handler, installation, m)
+		return h.checkBorrower(handler, installation, source, m)
 	}
 	return nil
 }
@@ -65,9 +67,9 @@ func (h *history) checkSender(cause yekbar.Cause, installation string, m *yekbar
 }
 
 // checkBorrower looks for another message whose handler has borrowed the same ID.
-func (h *history) checkBorrower(handler ids, installation string, m *yekbar.Message) error {
+func (h *history) checkBorrower(handler ids, installation, source string, m *yekbar.Message) error {
 	author := chosenids.AuthorOf(handler.cause)
-	first := h.borrowers.First(chosenids.HashOf(installation, m.Topic, m.Source, m.ID), author)
+	first := h.borrowers.First(chosenids.HashOf(installation, m.Topic, source, m.ID), author)
 	if first.Is(author) {
 		return nil
 	}

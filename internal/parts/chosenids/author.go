@@ -2,8 +2,8 @@ package chosenids
 
 import (
 	"crypto/sha256"
-	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/yekbar-go/yekbar"
 )
@@ -13,9 +13,11 @@ type Hash [16]byte
 
 // HashOf returns the Hash of the parts.
 func HashOf(parts ...string) Hash {
-	var text []byte
+	text := make([]byte, 0, 256) // the usual parts fit, and then need no allocation
 	for _, part := range parts { // with their lengths, so that "a", "bc" and "ab", "c" differ
-		text = fmt.Appendf(text, "%d:%s", len(part), part)
+		text = strconv.AppendInt(text, int64(len(part)), 10)
+		text = append(text, ':')
+		text = append(text, part...)
 	}
 	sum := sha256.Sum256(text)
 	return Hash(sum[:len(Hash{})])

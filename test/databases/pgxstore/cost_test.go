@@ -60,7 +60,7 @@ func workloads(t testing.TB, s *shop) []workload {
 		}, 1, 2, 84},
 		{"messages for the outbox", func(name string) (*yekbar.Consumer[pgx.Tx], error) {
 			return yekbar.NewConsumer(name, s.store, sending, yekbar.Config{})
-		}, 1, 2, 169},
+		}, 1, 2, 180},
 		{"an effect planned", func(name string) (*yekbar.Consumer[pgx.Tx], error) {
 			return yekbar.NewConsumer(name, s.store, planning, yekbar.Config{})
 		}, 1, 3, 126},
