@@ -80,7 +80,7 @@ func (s *site) start(r release) *pod {
 	p.charges = p.app.Effect(cmp.Or(r.effect, "charge"), func(_ context.Context, c *effect.Call) ([]byte, error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.charges[c.ID]++
+		s.charges[strings.TrimPrefix(c.ID, "order")]++
 		return nil, nil
 	}, nil, r.charges, r.caller)
 	p.app.Consume(cmp.Or(r.consumer, "stock"), cmp.Or(r.source, s.broker.Source("orders")), func(ctx context.Context, tx tx, m *yekbar.Message) error {
@@ -141,8 +141,8 @@ func (s *site) booked(id string) int {
 func (s *site) wantExact(orders int) {
 	s.Helper()
 	for n := range orders {
-		if id := fmt.Sprint(n + 1); s.booked(id) != 1 || s.charged("order"+id) != 1 {
-			s.Fatalf("order %s was booked %d times, and charged %d times", id, s.booked(id), s.charged("order"+id))
+		if id := fmt.Sprint(n + 1); s.booked(id) != 1 || s.charged(id) != 1 {
+			s.Fatalf("order %s was booked %d times, and charged %d times", id, s.booked(id), s.charged(id))
 		}
 	}
 }
