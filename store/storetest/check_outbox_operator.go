@@ -57,6 +57,22 @@ func outboxDeadRows[Tx any](e *env[Tx]) {
 	}
 }
 
+// Such rows come from relays with GoOn, and from those of release 62827012.
+func outboxPassedDeadRow[Tx any](e *env[Tx]) {
+	q := e.backend().OutboxQueue().(outbox.OperatorQueue)
+	e.mail("m-1", letter("passed", "a"), letter("holds", "a"), letter("behind", "a"))
+	lanes := e.leased()
+	holds := e.row("holds", lanes)
+	e.settleRows(0, false, outbox.Settled{Row: e.row("passed", lanes), Dead: true, Err: "too large"})
+	e.settleRows(0, false, outbox.Settled{Row: holds, Dead: true, Hold: true, Err: "too large"})
+	e.wantWaiting()
+
+	e.done("Retry", func() error { return q.Retry(e.ctx, holds.Position, someone) })
+	e.wantWaiting("holds")
+	e.settleRows(0, false, sent(holds)...)
+	e.wantWaiting("behind")
+}
+
 // A relay that has listed a row takes it for gone if Read leaves it out, and goes on with
 // the next one of its key.
 func outboxRetryListed[Tx any](e *env[Tx]) {

@@ -24,6 +24,7 @@ func outboxQueueChecks[Tx any]() []check[Tx] {
 		{name: "outbox: a dead row holds its key, or lets it go on", run: outboxDead[Tx]},
 		{name: "outbox: a held key waits for the row that failed", run: outboxHeldFor[Tx]},
 		{name: "outbox: a held key goes on up to its next dead row", run: outboxDeadRows[Tx]},
+		{name: "outbox: a dead row that has let its key go on doesn't hold it later", run: outboxPassedDeadRow[Tx]},
 		{name: "outbox: a deleted row holds no key", run: outboxGone[Tx]},
 		{name: "outbox: a retry takes no row from a relay", run: outboxRetryListed[Tx], single: true},
 		{name: "outbox: a person retries and discards rows", run: outboxByHand[Tx], single: true},

@@ -116,8 +116,9 @@ func isTrue(d query.Dialect) string {
 // A heldKey is a row of outbox_keys.
 type heldKey struct {
 	hash     []byte
-	released bool // its first row was sent
-	dead     bool // dead rows hold it
+	allowed  int64 // its rows up to this position may be sent
+	released bool  // its first row was sent
+	dead     bool  // dead rows hold it
 }
 
 // lockDueKeys locks the keys whose time has come, in those lanes whose lease still lasts.
@@ -133,9 +134,9 @@ func (t queueTx) lockDueKeys(lanes []outbox.Lane, due string) ([]heldKey, error)
 	_, limit := wakeLimits(d)
 	return query.All(t.Query, func(rows *sql.Rows) (heldKey, error) {
 		var k heldKey
-		err := rows.Scan(&k.hash, &k.released, &k.dead)
+		err := rows.Scan(&k.hash, &k.allowed, &k.released, &k.dead)
 		return k, err
-	}, "SELECT key_hash, released, dead"+due+inLanes+" ORDER BY key_hash LIMIT "+strconv.Itoa(limit)+d.SkipLocked(), args...)
+	}, "SELECT key_hash, allowed, released, dead"+due+inLanes+" ORDER BY key_hash LIMIT "+strconv.Itoa(limit)+d.SkipLocked(), args...)
 }
 
 // wakeKeys lets locked keys go on. It returns the first waiting row of each.
@@ -145,13 +146,15 @@ func (t queueTx) wakeKeys(keys []heldKey) (firsts []int64, err error) {
 	for _, k := range keys {
 		all = append(all, []any{k.hash})
 		if k.dead {
-			dead = append(dead, []any{k.hash})
+			dead = append(dead, []any{k.hash, k.allowed})
 		}
 		if k.released {
 			released++
 		}
 	}
-	firstDead, err := t.rowsOfKeys("state = 'dead' ORDER BY position LIMIT 1", dead)
+
+	// The key has gone on past the dead rows before its allowed position, so they hold nothing.
+	firstDead, err := t.rowsOfKeys("state = 'dead' AND position >= ? ORDER BY position LIMIT 1", dead)
 	if err != nil {
 		return nil, err
 	}
