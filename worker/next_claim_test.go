@@ -68,9 +68,11 @@ func TestNextClaimNamesTheMessageThatRunsNext(t *testing.T) {
 			ms: append(keyMessages("A", 2), keyMessages("B", 1)...), config: worker.Config{Order: worker.ByKey, SingleProcess: true},
 			refuse: "A-1", want: "A-1>B-1 B-1 A-1 A-2",
 		},
-		"batches":                 {ms: messages(4), config: worker.Config{Batch: 2}, want: "m-1 m-3"},
-		"a large message":         {ms: large, want: "m-1 m-2>m-3 m-3"},
-		"a message without an ID": {ms: slices.Insert(messages(2), 1, withoutID("x")), want: "m-1 m-2"},
+		"a line":                    {ms: keyMessages("A", 3), want: "A-1>A-2 A-2>A-3 A-3"},
+		"a line whose COMMIT fails": {ms: keyMessages("A", 3), refuse: "A-1", want: "A-1>A-2 A-1 A-2>A-3 A-3"},
+		"batches":                   {ms: messages(4), config: worker.Config{Batch: 2}, want: "m-1 m-3"},
+		"a large message":           {ms: large, want: "m-1 m-2>m-3 m-3"},
+		"a message without an ID":   {ms: slices.Insert(messages(2), 1, withoutID("x")), want: "m-1 m-2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
