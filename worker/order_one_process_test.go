@@ -153,3 +153,43 @@ func TestAStoppingWorkerGivesAKeyBackInItsOrder(t *testing.T) {
 		must.Succeed(t, checkOrder(&source.callLog, "a", 10))
 	})
 }
+
+// The batches of one key can't overlap, so they must be long to keep the rate of a hot row.
+func TestAdaptiveBatchesOfOneKeyAreLonger(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, nil)
+		l.changeDatabase = func(d *database) { d.commitTime.Store(int64(time.Millisecond)) }
+		publish(t, l.broker, keyMessages("a", 4000)...)
+
+		var log callLog
+		p := l.start(func(_ context.Context, _ *memstore.Tx, m *yekbar.Message) error {
+			log.add(m)
+			return nil
+		}, yekbar.Config{}, worker.Config{Batch: worker.Adaptive})
+		runFor(10 * time.Second)
+
+		must.Succeed(t, checkOrder(&log, "a", 4000))
+		if n := p.db.attempts.Load(); n > 30 {
+			t.Errorf("4,000 messages took %d transactions, want far fewer than 40", n)
+		}
+	})
+}
+
+func TestABatchHandlerGetsAtMost100MessagesOfOneKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var largest atomic.Int64
+		db := &database{Store: memstore.New(), killed: new(atomic.Bool)}
+		db.commitTime.Store(int64(time.Millisecond))
+		consumer := must.Get(yekbar.NewBatchConsumer("inventory", db, func(_ context.Context, _ *memstore.Tx, ms []*yekbar.Message) error {
+			largest.Store(max(largest.Load(), int64(len(ms))))
+			return nil
+		}, yekbar.Config{}))
+
+		_, stop := startWorker(t, newBroker(t, keyMessages("a", 2000)...).Source(topic), consumer, worker.Config{Batch: worker.Adaptive})
+		runFor(10 * time.Second)
+		must.Succeed(t, stop())
+		if n := largest.Load(); n != 100 {
+			t.Errorf("the largest batch has %d messages, want 100", n)
+		}
+	})
+}

@@ -146,17 +146,17 @@ func (q *queue) takeReady(n int) (jobs []*job) {
 			break
 		}
 		if q.shareKey {
-			jobs = q.appendFollowers(jobs, j.key, n)
+			jobs = q.appendFollowers(jobs, j.key, 1, n)
 		}
 	}
 	return jobs
 }
 
-// appendFollowers adds the followers of a key to a batch, until the batch has n jobs. They keep
-// their places in the line. It needs q.mu.
-func (q *queue) appendFollowers(jobs []*job, key string, n int) []*job {
+// appendFollowers adds the followers of a key to a batch, from a place in their line on, until the
+// batch has n jobs. They keep their places in the line. It needs q.mu.
+func (q *queue) appendFollowers(jobs []*job, key string, from, n int) []*job {
 	line := q.lines[key]
-	for i := 1; i < len(line) && len(jobs) < n; i++ {
+	for i := from; i < len(line) && len(jobs) < n; i++ {
 		follower := line[i]
 		if !follower.joinsBatch() {
 			break
@@ -300,6 +300,18 @@ func (q *queue) giveBackFollowers(key string, followers []*job) {
 	if q.givenBack != nil {
 		q.givenBack[key] = true
 	}
+}
+
+// lengthen adds followers to a batch whose jobs all have one key, until it has n jobs.
+func (q *queue) lengthen(b *batch, n int) {
+	last := b.jobs[len(b.jobs)-1]
+	if len(b.jobs) >= n || last.previous == nil || last.key != b.jobs[0].key {
+		return
+	}
+
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	b.jobs = q.appendFollowers(b.jobs, last.key, len(b.jobs), n)
 }
 
 // setPaused keeps new batches from starting, or allows them again.
