@@ -45,7 +45,8 @@ func transactBatch[Tx any](s Store[Tx], h BatchHandler[Tx]) transactFunc {
 			}
 			return first.requireEntity(first.acceptIgnored(err))
 		})
-		if err := a.checkRefusal(err); err != nil {
+		err = a.checkRefusal(err)
+		if err := a.watch.EndMessage(err); err != nil {
 			return a.translateBatchError(err, order)
 		}
 

@@ -63,6 +63,7 @@ func callHandler[Tx any](ctx context.Context, tx Tx, h ResultHandler[Tx], a *att
 		usedTx = a.watchUse()
 	}
 
+	a.watch.BeginMessage(index)
 	it.given = it.message.handlerCopy()
 	var value []byte
 	err := a.handlerScope(ctx).run(func(ctx context.Context) (err error) {
@@ -73,10 +74,12 @@ func callHandler[Tx any](ctx context.Context, tx Tx, h ResultHandler[Tx], a *att
 	})
 
 	// ErrIgnored is a success. But a handler that has returned nil still fails if its message lacks
-	// the entity, if it was refused the pool, or if it has returned after the end of its context.
+	// the entity, if it was refused the pool, if it needs another isolation level, or if it has
+	// returned after the end of its context.
 	err = it.acceptIgnored(err)
 	err = it.requireEntity(err)
 	err = a.checkRefusal(err)
+	err = a.watch.EndMessage(err)
 	if err == nil {
 		err = ctx.Err()
 	}

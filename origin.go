@@ -128,5 +128,3 @@ func (a *attempt) claimPlainKeys(ctx context.Context) (duplicate bool, err error
 	}
 	return a.items[0].earlier != nil, nil
 }
-
-type originWatch struct{}

@@ -72,7 +72,7 @@ func checks[Tx any]() []check[Tx] {
 	}, {
 		AtOnce, (*trial[Tx]).atOnce,
 		"Messages that are handled at the same time each take effect once.",
-		"The handler reads a value, computes, and writes it back, while another message changes it. Let the UPDATE compute, or read with FOR UPDATE.",
+		"The handler relies on rows that another message is changing, such as a count. Lock a row with FOR UPDATE before you read them, or let the UPDATE compute.",
 	}, {
 		InOneBatch, (*trial[Tx]).inOneBatch,
 		"Messages that share a transaction each take effect once.",

@@ -1,8 +1,8 @@
 // Package yekbartest tests that your own consumer makes each change once.
 //
 // Yekbar's tests prove its stores. They can't see a mistake in your handler: it writes
-// through the pool instead of its transaction, hides an error, or writes back a value
-// that another message has changed. [Run] finds these:
+// through the pool instead of its transaction, hides an error, or relies on rows
+// that another message is changing. [Run] finds these:
 //
 //	func TestInventory(t *testing.T) {
 //		yekbartest.Run(t, yekbartest.Fixture[*sql.Tx]{Messages: samples, New: newShop})

@@ -42,13 +42,15 @@ type database struct {
 
 var (
 	onPostgreSQL = database{"postgresql", sqlstore.PostgreSQL, "YEKBAR_TEST_POSTGRES"}
+	onMariaDB    = database{"mariadb", sqlstore.MariaDB, "YEKBAR_TEST_MARIADB"}
+	onMySQL      = database{"MySQL", sqlstore.MariaDB, "YEKBAR_TEST_MYSQL"}
 	onSQLite     = database{"sqlite", sqlstore.SQLite, ""}
 )
 
 func databases() []database {
-	all := []database{onPostgreSQL, {"mariadb", sqlstore.MariaDB, "YEKBAR_TEST_MARIADB"}, onSQLite}
-	if !testing.Short() && os.Getenv("YEKBAR_TEST_MYSQL") != "" {
-		all = append(all, database{"MySQL", sqlstore.MariaDB, "YEKBAR_TEST_MYSQL"})
+	all := []database{onPostgreSQL, onMariaDB, onSQLite}
+	if !testing.Short() && os.Getenv(onMySQL.variable) != "" {
+		all = append(all, onMySQL)
 	}
 	return all
 }

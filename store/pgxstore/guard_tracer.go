@@ -90,10 +90,7 @@ func checkStatement(ctx context.Context, conn *pgx.Conn, statement string) conte
 		return ctx
 	}
 
-	if text, isName := preparedTexts(conn)[statement]; isName {
-		statement = text
-	}
-	refusal := yekbar.CheckOutside(ctx, taker, statement, writes)
+	refusal := yekbar.CheckOutside(ctx, taker, textOfPrepared(conn, statement), writes)
 	if refusal == nil {
 		return ctx
 	}
@@ -101,6 +98,15 @@ func checkStatement(ctx context.Context, conn *pgx.Conn, statement string) conte
 	ended, cancel := context.WithCancel(ctx)
 	cancel()
 	return refusedContext{ended, refusal}
+}
+
+// textOfPrepared returns the text of a prepared statement that has this name. If there is none,
+// statement is a text already.
+func textOfPrepared(conn *pgx.Conn, statement string) string {
+	if text, isName := preparedTexts(conn)[statement]; isName {
+		return text
+	}
+	return statement
 }
 
 func writes(statement string) bool {

@@ -49,6 +49,8 @@ type statements struct {
 	// consumer, ID
 	deleteClaim, deleteResult, deleteAttempts, deleteCalls, deleteParked string
 
+	sessionTables []string // as the statements name them; see isOwn
+
 	held    heldStatements
 	effects effectStatements
 	outbox  outboxStatements
@@ -176,6 +178,10 @@ RETURNING ` + scannedHeldColumns),
   WHERE consumer_name = $1 AND message_id = $2 AND envelope IS NOT NULL
 )
 `) + s.setResult
+
+	for _, name := range sessionTables {
+		s.sessionTables = append(s.sessionTables, table(name))
+	}
 	s.setClaims(r, links)
 	return s
 }

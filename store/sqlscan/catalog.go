@@ -20,6 +20,7 @@ type catalog struct {
 	tables    map[string]string // by OID
 	oids      string            // the keys of tables, as an array of PostgreSQL
 	catches   bool              // one of all functions can catch a lock timeout
+	code      userCode
 	expires   time.Time
 }
 
@@ -60,7 +61,8 @@ const readCatalog = `SELECT json_build_object(
   'functions', (
     SELECT json_agg(f)
     FROM (
-      SELECT json_build_array(proname, prosrc, 'function')
+      SELECT json_build_array(proname, prosrc, 'function', CASE WHEN proname ~ '^(claim|outbox_)' AND pronamespace IN (
+        SELECT relnamespace FROM pg_class WHERE relname = 'processed_messages') THEN 'yekbar' END)
       FROM pg_proc
       WHERE oid >= 16384 AND prolang NOT IN (12, 13)
       UNION ALL
@@ -68,8 +70,9 @@ const readCatalog = `SELECT json_build_object(
       FROM pg_prepared_statements
     ) fs (f)),
   'triggers', (
-    SELECT json_agg(json_build_array(t.tgrelid::text, p.proname, CASE WHEN t.tginitdeferred THEN c.conname END))
+    SELECT json_agg(json_build_array(t.tgrelid::text, p.proname, CASE WHEN t.tginitdeferred THEN c.conname END, r.relname))
     FROM pg_trigger t
+    JOIN pg_class r ON r.oid = t.tgrelid
     JOIN pg_proc p ON p.oid = t.tgfoid
     LEFT JOIN pg_constraint c ON c.oid = t.tgconstraint
     WHERE (t.tginitdeferred OR NOT t.tgisinternal) AND t.tgenabled <> 'D')
@@ -84,8 +87,8 @@ var catchingSource = regexp.MustCompile(`(?i)\b(others|lock_not_available|object
 
 func parseCatalog(text string) (*catalog, error) {
 	var found struct {
-		Functions [][3]string // name, source, kind
-		Triggers  [][3]string // table, function, deferred constraint
+		Functions [][4]string // name, source, kind, "yekbar" for Yekbar's own
+		Triggers  [][4]string // table's OID, function, deferred constraint, table's name
 	}
 	if err := json.Unmarshal([]byte(text), &found); err != nil {
 		return nil, err
@@ -121,6 +124,7 @@ func parseCatalog(text string) (*catalog, error) {
 			c.tables[t[0]] = what
 		}
 	}
+	c.code = findUserCode(found.Functions, found.Triggers, callers)
 	c.oids = "{" + strings.Join(slices.Collect(maps.Keys(c.tables)), ",") + "}"
 	return c, nil
 }

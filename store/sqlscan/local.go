@@ -26,7 +26,7 @@ func Locals(sql string, args []any) (locals []Local) {
 	if !slices.ContainsFunc([]string{"local", "set_config", "commit", "select", "call"}, func(word string) bool { return strings.Contains(lower, word) }) {
 		return nil // most changes, also long ones, need no tokens
 	}
-	for _, ts := range allTokens(sql) {
+	for _, ts := range allTokens(schema.PostgreSQL, sql) {
 		locals = append(locals, ts.code()...)
 		for i := range ts {
 			if rest, ok := ts[i:].cut("set_config", "("); ok {
@@ -50,10 +50,12 @@ var beforeStatement = []token{{wordToken, "begin"}, {wordToken, "then"}, {wordTo
 
 type tokenList []token
 
-// allTokens returns the tokens of each statement. Words are in lower case.
-func allTokens(sql string) []tokenList {
+// allTokens returns the tokens of each statement, in the database's default reading. Words are in
+// lower case.
+func allTokens(d schema.Dialect, sql string) []tokenList {
+	usual, _ := readings(d, sql)
 	statements := []tokenList{nil}
-	for s := (&scanner{d: schema.PostgreSQL, sql: sql, start: -1}); s.pos < len(sql); s.tokens = s.tokens[:0] {
+	for s := (&scanner{d: d, sql: sql, r: usual, start: -1}); s.pos < len(sql); s.tokens = s.tokens[:0] {
 		s.next()
 		if len(s.out) == len(statements) {
 			statements = append(statements, nil)

@@ -143,7 +143,7 @@ func (s *scanner) finish() {
 		s.out = append(s.out, Statement{
 			Text: s.sql[s.start:s.end], Words: s.words, Kind: k, Savepoint: savepoint,
 			Returning: s.returning, Params: s.params, Calls: s.calls, Executable: s.executable, Unterminated: s.unterminated,
-			access: max(s.access, accessOfStart(s.d, k, s.words)),
+			end: s.end, access: max(s.access, accessOfStart(s.d, k, s.words)),
 		})
 	}
 	s.start = -1

@@ -38,6 +38,7 @@ type Statement struct {
 	Unterminated bool
 
 	access Access
+	end    int // where Text ends in the whole text
 }
 
 // A Kind says what a statement does to the transaction.

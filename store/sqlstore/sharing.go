@@ -16,12 +16,7 @@ import (
 
 // keepApart begins to follow the handlers' statements, if the claims ask for that.
 func (t *transaction) keepApart(fresh []int) (err error) {
-	t.sharing, err = t.store.catalogs.Sharing(t.store.dialect.schema(), t.claims, fresh, func(sql string) (value string, err error) {
-		if err := t.tx.QueryRowContext(private(t.ctx), sql).Scan(&value); err != nil {
-			return "", t.store.ownError(t, "", fmt.Errorf("read the catalog: %w", err))
-		}
-		return value, nil
-	})
+	t.sharing, err = t.store.catalogs.Sharing(t.store.dialect.schema(), t.claims, fresh, t.readCatalog)
 	if t.guard != nil {
 		t.guard.sharing = t.sharing
 	}
@@ -29,6 +24,14 @@ func (t *transaction) keepApart(fresh []int) (err error) {
 		t.yieldAt = time.Now().Add(yield)
 	}
 	return err
+}
+
+// readCatalog returns the only value of a query of sqlscan.Catalogs.
+func (t *transaction) readCatalog(query string) (value string, err error) {
+	if err := t.tx.QueryRowContext(private(t.ctx), query).Scan(&value); err != nil {
+		return "", t.store.ownError(t, "", fmt.Errorf("read the catalog: %w", err))
+	}
+	return value, nil
 }
 
 // checkInTime fails if the handlers have run for Claim.Yield. Then a savepoint or a function

@@ -19,7 +19,19 @@ import (
 func TestYekbartestPassesForUpdate(t *testing.T) {
 	t.Parallel()
 	drivers.MariaDBThenMySQL(t, func(t *testing.T, d drivers.Driver) {
-		yekbartest.Run(t, sqlFixture(d, writeBack(" FOR UPDATE")))
+		yekbartest.Run(t, sqlFixture(d, func(ctx context.Context, c call) error {
+			if _, err := c.tx.number(ctx, "SELECT units FROM stock FOR UPDATE"); err != nil {
+				return err
+			}
+			return countAndSell(ctx, c)
+		}))
+	})
+}
+
+func TestYekbartestPassesAHandlerThatWritesBack(t *testing.T) {
+	t.Parallel()
+	drivers.These(t, []string{"pgx", "mysql"}, func(t *testing.T, d drivers.Driver) {
+		yekbartest.Run(t, sqlFixture(d, writeBack))
 	})
 }
 
@@ -34,7 +46,7 @@ func TestYekbartestWaitsForASlowTransaction(t *testing.T) {
 			t.Parallel()
 			f := sqlFixture(drivers.Named(t, "pgx"), func(ctx context.Context, c call) error {
 				<-time.After(delay.read * time.Duration(c.Payload[0]-'0')) // o-2 takes twice as long
-				return writeBack("")(ctx, c)
+				return countAndSell(ctx, c)
 			})
 			f.Skip = otherThanAtOnce
 			plain := f.New
@@ -54,7 +66,7 @@ func TestYekbartestWaitsForASlowTransaction(t *testing.T) {
 func TestYekbartestSaysThatThePoolIsTooSmall(t *testing.T) {
 	t.Parallel()
 	d := drivers.Named(t, "pgx")
-	f := fixture(d, writeBack(""), inSQLTx, func(_ testing.TB, _ string, db *sql.DB) (yekbar.Store[*sql.Tx], session) {
+	f := fixture(d, countAndSell, inSQLTx, func(_ testing.TB, _ string, db *sql.DB) (yekbar.Store[*sql.Tx], session) {
 		db.SetMaxOpenConns(1)
 		return sqlstore.New(db, d.Dialect, sqlstore.Config{}), session{}
 	})

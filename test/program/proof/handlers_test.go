@@ -41,14 +41,25 @@ func sell(take handler) handler {
 
 func takeOne(ctx context.Context, c call) error { return c.tx.exec(ctx, takeTea) }
 
-func writeBack(lock string) handler {
-	return func(ctx context.Context, c call) error {
-		units, err := c.tx.number(ctx, "SELECT units FROM stock"+lock)
-		if err != nil {
-			return err
-		}
-		return c.tx.exec(ctx, fmt.Sprint("UPDATE stock SET units = ", units-1))
+func writeBack(ctx context.Context, c call) error {
+	units, err := c.tx.number(ctx, "SELECT units FROM stock")
+	if err != nil {
+		return err
 	}
+	return c.tx.exec(ctx, fmt.Sprint("UPDATE stock SET units = ", units-1))
+}
+
+// countAndSell stores how many sales there were before. Yekbar raises no isolation level for it,
+// because it updates another table than it has read.
+func countAndSell(ctx context.Context, c call) error {
+	sales, err := c.tx.number(ctx, "SELECT COUNT(*) FROM sales")
+	if err != nil {
+		return err
+	}
+	if err := c.tx.exec(ctx, "INSERT INTO sales VALUES ('"+c.ID+"')"); err != nil {
+		return err
+	}
+	return c.tx.exec(ctx, fmt.Sprint("UPDATE stock SET units = ", sales))
 }
 
 // rememberAtTheEnd remembers a message after its last statement, which is still before COMMIT.
@@ -66,12 +77,12 @@ func rememberAtTheEnd(ctx context.Context, c call) error {
 var wrongHandlers = []struct {
 	likely string // a part of Failure.Likely
 	// The check that catches it. SQLite has one writer at a time: there a write through
-	// the pool fails at once, and writing back is right.
+	// the pool fails at once, and counting without a lock is right.
 	onServers, onSQLite yekbartest.Check
 	handler             handler
 }{
-	{"writes through the pool", yekbartest.CommitFails, yekbartest.WithoutFaults, func(ctx context.Context, c call) error {
-		return c.pool.exec(ctx, takeTea)
+	{"writes through the pool", yekbartest.CommitFails, yekbartest.WithoutFaults, func(_ context.Context, c call) error {
+		return c.pool.exec(context.Background(), takeTea) // with the handler's context, the guard would refuse it
 	}},
 	{"hides the error", yekbartest.StatementFails, yekbartest.StatementFails, sell(func(ctx context.Context, c call) error {
 		_ = takeOne(ctx, c)
@@ -92,5 +103,5 @@ var wrongHandlers = []struct {
 	{"last message wins", yekbartest.AnotherOrder, yekbartest.AnotherOrder, func(ctx context.Context, c call) error {
 		return c.tx.exec(ctx, "UPDATE stock SET units = "+string(c.Payload))
 	}},
-	{"writes it back", yekbartest.AtOnce, "", writeBack("")},
+	{"relies on rows", yekbartest.AtOnce, "", countAndSell},
 }

@@ -9,6 +9,20 @@ import (
 	"context"
 )
 
+const setUnits = `-- name: SetUnits :exec
+UPDATE stocks SET units = $1 WHERE id = $2
+`
+
+type SetUnitsParams struct {
+	Units int32
+	Sku   string
+}
+
+func (q *Queries) SetUnits(ctx context.Context, arg SetUnitsParams) error {
+	_, err := q.db.ExecContext(ctx, setUnits, arg.Units, arg.Sku)
+	return err
+}
+
 const takeOne = `-- name: TakeOne :execrows
 UPDATE stocks SET units = units - 1 WHERE id = $1
 `
@@ -19,4 +33,15 @@ func (q *Queries) TakeOne(ctx context.Context, sku string) (int64, error) {
 		return 0, err
 	}
 	return result.RowsAffected()
+}
+
+const units = `-- name: Units :one
+SELECT units FROM stocks WHERE id = $1
+`
+
+func (q *Queries) Units(ctx context.Context, sku string) (int32, error) {
+	row := q.db.QueryRowContext(ctx, units, sku)
+	var units int32
+	err := row.Scan(&units)
+	return units, err
 }

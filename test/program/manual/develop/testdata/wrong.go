@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"log"
 
 	"github.com/jackc/pgx/v5"
 
@@ -9,11 +10,9 @@ import (
 )
 
 func takeStockWrongly(ctx context.Context, tx pgx.Tx, _ *yekbar.Message, o Order) error {
-	var units int
-	err := tx.QueryRow(ctx, `SELECT units FROM stock WHERE sku = $1`, o.SKU).Scan(&units)
+	_, err := tx.Exec(ctx, `UPDATE stock SET units = units - $1 WHERE sku = $2`, o.Units, o.SKU)
 	if err != nil {
-		return err
+		log.Print("can't take the stock")
 	}
-	_, err = tx.Exec(ctx, `UPDATE stock SET units = $1 WHERE sku = $2`, units-o.Units, o.SKU)
-	return err
+	return nil
 }
