@@ -155,15 +155,20 @@ func (s store) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(conte
 	var wasAway bool
 	p.locked(func() { wasAway = time.Since(p.askedAt) > heardFor })
 	claimed, err := call(ctx, p, transactions, "claim "+what, func(ctx context.Context) ([]yekbar.Claimed, error) {
+		counter := s.beginCounter(ctx)
 		claimed, err := s.attempt(ctx, claims, func(ctx context.Context, tx any, fresh []int) error {
 			own = tx
+			defer p.offerCounter(tx, counter)()
 			if err := cmp.Or(fn(ctx, tx, fresh), p.sharingError(claims, fresh), p.crowded(claims)); err != nil {
 				return err
 			}
 			if next, ok := yekbar.NextClaim(ctx, claims[0]); ok {
 				p.locked(func() { p.log("%s: sets %s aside to be claimed with COMMIT", p.name, next.MessageID) })
 			}
-			return do(ctx, p, transactions, "commit", func(context.Context) error { return nil })
+			if err := do(ctx, p, transactions, "commit", func(context.Context) error { return nil }); err != nil {
+				return err
+			}
+			return p.commitCounter(counter)
 		})
 		p.locked(func() {
 			skipped := s.noteSkipped(ctx, claims, claimed)
@@ -430,7 +435,8 @@ func (w *world) transactionFailed(ids []string, err error, took time.Duration) {
 		if lost {
 			e.losses++
 		}
-		if took >= timeout || errors.Is(err, yekbar.ErrTransient) || lost && e.losses > 2 {
+		transient := errors.Is(err, yekbar.ErrTransient) && !w.costsNoAttempt(id, err)
+		if took >= timeout || transient || lost && e.losses > 2 {
 			e.failures++
 		}
 	}

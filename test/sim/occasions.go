@@ -14,6 +14,7 @@ import (
 // occasions has for each one the number of seeds among which it must occur. On average,
 // 15 or more of them reach it.
 var occasions = map[string]uint64{
+	"a handler that writes back has a conflict":   200,
 	"a client repeats a lost request":             200,
 	"a foreign tenant is refused":                 200,
 	"a process stood still":                       200,

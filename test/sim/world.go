@@ -61,6 +61,7 @@ type world struct {
 	restoration
 	trimming
 
+	counter       counter
 	figureWriters []figureWriter
 
 	manyKeys bool // in every second minute, more keys are held than a worker copies
@@ -77,6 +78,7 @@ func newWorld(seed uint64) *world {
 		config: newConfig(random), random: random, manyKeys: seed%2 == 1,
 		live: map[int]*process{}, downUntil: map[string]time.Time{}, hot: map[string]bool{}, items: map[string]*item{}, last: map[string]*item{},
 		deliveries: map[string][]*delivery{}, onCommit: map[any][]func(){}, evidence: map[string]*evidence{}, reached: map[string]bool{},
+		counter:  counter{open: map[any]*counterTx{}, firstLoss: map[string]time.Time{}},
 		trimming: trimming{gotReading: map[int]bool{}},
 	}
 }

@@ -21,6 +21,9 @@ type plantedBug struct {
 }
 
 var plantedBugs = []plantedBug{
+	{"a handler writes back at the usual level", "lost update", "internal/run/writeback/use.go", "return h.wroteBack && !h.readAfterLock", "return false"},
+	{"a handler reads after its lock at the raised level", "snapshot", "internal/run/writeback/watch.go", "case w.plan.Level == Raised && h.readAfterLock:", "case false:"},
+	{"a conflict costs an attempt", "attempts", "attempt_level.go", "if time.Since(firstConflict) >= c.config.Timeout {", "if time.Since(firstConflict) >= 0 {"},
 	{"an unclear call is repeated", "repeat", "effect/perform.go", "if !begun {", "if !begun && false {"},
 	{"the provider is asked while a call is on its way", "repeat", "effect/ask.go", "early > 0 {", "early > 0 && false {"},
 	{"a worker that has a turn ignores a pause", "rate", "worker/effect_rate.go", "rate.Pause() > 0 || w.stopped()", "rate.Pause() < 0 || w.stopped()"},
