@@ -21,11 +21,18 @@ type contestant struct {
 	work func(ctx context.Context, w *work) error
 	// writesOnly contestants don't wait for their statements, so they skip workloads that read.
 	writesOnly bool
+	// readsOnly contestants differ from another one only in how they read, so they skip the other workloads.
+	readsOnly bool
 	// broken contestants make mistakes, which proves that the benchmark finds lost
 	// and doubled orders. They run only if --only names them.
 	broken bool
 	// program is the path of this benchmark as an earlier commit has it; "": this program.
 	program string
+}
+
+// skips reports whether the contestant takes no part in a workload.
+func (c contestant) skips(w workload) bool {
+	return (c.writesOnly && w.reads) || (c.readsOnly && !w.reads)
 }
 
 // A queue holds the orders of one turn.
@@ -47,6 +54,7 @@ var contestants = []contestant{
 	{name: reference, about: "NATS JetStream, pgx: BEGIN, INSERT … ON CONFLICT DO NOTHING, UPDATE, COMMIT, DoubleAck", share: 100, queue: natsPull, work: handWritten},
 	{name: "hand-tuned", about: "the same with BEGIN and INSERT in one round trip, and an Ack that it doesn't wait for", share: 100, queue: natsPull, work: handTuned},
 	{name: unbatched, about: "worker, pgxstore and natsbroker with a Handler", share: 100, queue: natsAndParked, work: yekbarHandler},
+	{name: "yekbar-write-back", about: "the same, but the handler reads without FOR UPDATE", share: 100, queue: natsAndParked, work: yekbarWriteBack, readsOnly: true},
 	{name: "yekbar-statement", about: "the same with a StatementHandler: one round trip", share: 100, queue: natsAndParked, work: yekbarStatement, writesOnly: true},
 	{name: "yekbar-batch", about: "the same with a BatchHandler and batches of up to 100", share: 400, queue: natsAndParked, work: yekbarBatch, writesOnly: true},
 	{name: "yekbar-adaptive", about: "the same with a Handler and batches of the size that the worker finds", share: 400, queue: natsAndParked, work: yekbarAdaptive},

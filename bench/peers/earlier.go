@@ -12,33 +12,40 @@ import (
 // atCommit stands between a contestant's name and the commit from which it was built.
 const atCommit = "@"
 
-// buildEarlier returns the contestant yekbar of another commit. remove deletes its program.
-func buildEarlier(ctx context.Context, commit string) (c contestant, remove func(), err error) {
-	if c, err = find(unbatched); err != nil {
-		return c, nil, err
-	}
+// buildEarlier returns Yekbar's contestants among chosen, as another commit has them. remove deletes
+// their program.
+func buildEarlier(ctx context.Context, commit string, chosen []contestant) (earlier []contestant, remove func(), err error) {
 	root, err := output(ctx, ".", "git", "rev-parse", "--show-toplevel")
 	if err != nil {
-		return c, nil, err
+		return nil, nil, err
 	}
 	folder, err := os.MkdirTemp("", "yekbar-peers-")
 	if err != nil {
-		return c, nil, err
+		return nil, nil, err
 	}
 	remove = func() { _ = os.RemoveAll(folder) } // a temporary folder that stays does no harm
-	c.name, c.program = c.name+atCommit+commit, filepath.Join(folder, "peers")
+	program := filepath.Join(folder, "peers")
 	archive := filepath.Join(folder, "source.tar")
 	for _, command := range [][]string{
 		{"git", "-C", root, "archive", "--output", archive, "--end-of-options", commit},
 		{"tar", "-xf", archive},
-		{"go", "build", "-o", c.program, "./bench/peers"},
+		{"go", "build", "-o", program, "./bench/peers"},
 	} {
 		if _, err := output(ctx, folder, command...); err != nil {
 			remove()
-			return c, nil, err
+			return nil, nil, err
 		}
 	}
-	return c, remove, nil
+
+	for _, c := range chosen {
+		// The release loses the updates of a handler that reads without a lock.
+		if strings.HasPrefix(c.name, unbatched) && !c.readsOnly {
+			c.name += atCommit + commit
+			c.program = program
+			earlier = append(earlier, c)
+		}
+	}
+	return earlier, remove, nil
 }
 
 // output runs a command in a folder, with that folder's go.work.

@@ -100,12 +100,12 @@ func measure(ctx context.Context, s servers, o options, stdout, stderr io.Writer
 		err    error
 	)
 	if o.against != "" {
-		earlier, remove, err := buildEarlier(ctx, o.against)
+		earlier, remove, err := buildEarlier(ctx, o.against, o.contestants)
 		if err != nil {
 			return fmt.Errorf("--against %s: %w", o.against, err)
 		}
 		defer remove()
-		o.contestants = append(o.contestants, earlier)
+		o.contestants = append(o.contestants, earlier...)
 	}
 	switch {
 	case o.kills > 0:
@@ -145,7 +145,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	flags.Float64Var(&o.rate, "rate", 0, "orders a second of that part; 0: half load")
 	flags.IntVar(&o.kills, "kills", 0, "how often to kill each contestant, instead of measuring")
 	flags.StringVar(&only, "only", "", "comma-separated `names` of contestants")
-	flags.StringVar(&o.against, "against", "", "add the contestant yekbar as this `commit` has it, 62827012 or later; it needs git and a clone")
+	flags.StringVar(&o.against, "against", "", "add Yekbar's contestants as this `commit` has them, 62827012 or later; it needs git and a clone")
 	flags.StringVar(&work, "work", workloads[0].name, "comma-separated `names` of workloads")
 	flags.StringVar(&latencies, "latency", "0", "comma-separated `times` that a proxy adds to each round trip to PostgreSQL, such as 0,1ms; 0: no proxy")
 	flags.Func("from", "comma-separated `files` with the output of --json, to show instead of measuring", func(files string) error {

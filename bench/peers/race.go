@@ -73,7 +73,7 @@ func (s servers) rounds(ctx context.Context, h heat, o options, log io.Writer) (
 			return nil, err
 		}
 	}
-	able := slices.DeleteFunc(slices.Clone(o.contestants), func(c contestant) bool { return c.writesOnly && h.workload.reads })
+	able := slices.DeleteFunc(slices.Clone(o.contestants), func(c contestant) bool { return c.skips(h.workload) })
 	turns := map[string][]turn{}
 	for round := range o.rounds {
 		for i := range able {

@@ -34,6 +34,7 @@ type line struct {
 	LowRatio    float64 `json:"low_ratio"`    // the lowest ratio of a round
 	HighRatio   float64 `json:"high_ratio"`   // the highest
 	ToUnbatched float64 `json:"yekbar_ratio"` // to the contestant yekbar; 0: it did not run
+	ToToday     float64 `json:"today_ratio"`  // of an earlier commit's contestant, to today's; otherwise 1
 	RoundTrips  float64 `json:"round_trips"`  // to PostgreSQL, for a message of the backlog
 	// Cost is the processor time, user and system, that the contestant's own
 	// process takes for a message of the backlog. Other work on the machine
@@ -80,11 +81,13 @@ func summarise(name string, h heat, all map[string][]turn) line {
 	}
 	rate, cost := func(t turn) float64 { return t.rate }, func(t turn) float64 { return t.cost }
 	rates, ratios := of(rate), paired(reference, rate)
+	today, _, _ := strings.Cut(name, atCommit)
 	return line{
 		Name: name, Workload: h.workload.name, Latency: milliseconds(h.latency), Clients: h.clients,
 		Rate: median(rates), Low: slices.Min(rates), High: slices.Max(rates),
 		Ratio: median(ratios), LowRatio: slices.Min(ratios), HighRatio: slices.Max(ratios),
 		ToUnbatched: median(paired(unbatched, rate)),
+		ToToday:     median(paired(today, rate)),
 		RoundTrips:  median(of(func(t turn) float64 { return t.trips })),
 		Cost:        median(of(cost)),
 		CostRatio:   median(paired(reference, cost)),
@@ -128,8 +131,8 @@ func (r *raceReport) markdown(w io.Writer) error {
 			b.WriteString("\n")
 		}
 		for _, l := range lines {
-			if _, commit, earlier := strings.Cut(l.Name, atCommit); earlier && l.ToUnbatched > 0 {
-				fmt.Fprintf(&b, "\n%s has %.2f of its rate at %s.\n", unbatched, 1/l.ToUnbatched, commit)
+			if name, commit, earlier := strings.Cut(l.Name, atCommit); earlier && l.ToToday > 0 {
+				fmt.Fprintf(&b, "\n%s has %.2f of its rate at %s.\n", name, 1/l.ToToday, commit)
 			}
 		}
 	}

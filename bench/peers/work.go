@@ -52,6 +52,8 @@ type work struct {
 	log  *slog.Logger
 	out  io.Writer
 
+	readsWithoutLock bool // the handler leaves FOR UPDATE out
+
 	count   atomic.Int64
 	trips   atomic.Int64 // round trips to PostgreSQL
 	mu      sync.Mutex

@@ -27,6 +27,7 @@ type workload struct {
 var workloads = []workload{
 	{name: "one", about: "one UPDATE of one of 10,000 rows", each: 1, among: rows, share: 400},
 	{name: "three", about: "three statements: SELECT FOR UPDATE, UPDATE, INSERT", each: 1, among: rows, reads: true, share: 100},
+	{name: "three-hot", about: "the same three statements, always for the same row", each: 1, among: 1, reads: true, share: 50},
 	{name: "contended", about: "two of 200 rows, the lower first", each: 2, among: 200, share: 100},
 	{name: "hot", about: "one UPDATE, always of the same row", each: 1, among: 1, share: 50},
 	{name: "twenty", about: "20 of 10,000 rows, the lowest first", each: 20, among: rows, share: 25},
@@ -89,7 +90,7 @@ func (w *work) changeWith(ctx context.Context, tx querier, o order, write func(s
 	for _, row := range o.Rows {
 		var err error
 		if o.Reads {
-			err = readAndWrite(ctx, tx, o, row, write)
+			err = w.readAndWrite(ctx, tx, o, row, write)
 		} else {
 			err = write("UPDATE stock SET units = units - $2 WHERE id = $1", row, o.Units)
 		}
@@ -100,9 +101,14 @@ func (w *work) changeWith(ctx context.Context, tx querier, o order, write func(s
 	return w.fault(o, after)
 }
 
-func readAndWrite(ctx context.Context, tx querier, o order, row int, write func(sql string, args ...any) error) error {
+func (w *work) readAndWrite(ctx context.Context, tx querier, o order, row int, write func(sql string, args ...any) error) error {
+	read := "SELECT units FROM stock WHERE id = $1 FOR UPDATE"
+	if w.readsWithoutLock {
+		read = "SELECT units FROM stock WHERE id = $1"
+	}
+
 	var units int64
-	if err := tx.QueryRow(ctx, "SELECT units FROM stock WHERE id = $1 FOR UPDATE", row).Scan(&units); err != nil {
+	if err := tx.QueryRow(ctx, read, row).Scan(&units); err != nil {
 		return err
 	}
 	if err := write("UPDATE stock SET units = $2 WHERE id = $1", row, units-int64(o.Units)); err != nil {

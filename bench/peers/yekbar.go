@@ -48,6 +48,12 @@ func (q yekbarQueue) left(ctx context.Context) (int, error) {
 
 func yekbarHandler(ctx context.Context, w *work) error { return yekbarHandlerIn(ctx, w, 1) }
 
+// yekbarWriteBack reads without a lock, so Yekbar must raise the isolation level.
+func yekbarWriteBack(ctx context.Context, w *work) error {
+	w.readsWithoutLock = true
+	return yekbarHandler(ctx, w)
+}
+
 func yekbarAdaptive(ctx context.Context, w *work) error {
 	return yekbarHandlerIn(ctx, w, worker.Adaptive)
 }
