@@ -59,7 +59,7 @@ func callHandler[Tx any](ctx context.Context, tx Tx, h ResultHandler[Tx], a *att
 	}
 
 	var usedTx func() bool
-	if it.raised {
+	if it.hasEntity() {
 		usedTx = a.watchUse()
 	}
 
@@ -93,11 +93,8 @@ func callHandler[Tx any](ctx context.Context, tx Tx, h ResultHandler[Tx], a *att
 		return nil
 	}
 
-	if it.raised {
-		didWork := value != nil || usedTx()
-		if a.useful.looksIgnored(it.given.Type, didWork) {
-			a.warn(ignoredWithNil, it, "type", it.given.Type)
-		}
+	if it.hasEntity() {
+		a.checkWork(it, value != nil || usedTx())
 	}
 
 	// A result is stored with the claim, so that duplicates get it too.

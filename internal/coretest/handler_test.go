@@ -109,7 +109,7 @@ func TestIgnoredTypesAndTies(t *testing.T) {
 		"Ignore":                {paidOr(yekbar.Ignore), entity, "sent/a/1 paid/a/0", "paid/a/0", "", 0},
 		"wrapped":               {paidOr(returns(fmt.Errorf("no: %w", yekbar.ErrIgnored))), entity, "sent/a/1 paid/a/1", "paid/a/1", "", 0},
 		"joined with a failure": {returns(errors.Join(yekbar.ErrIgnored, yekbar.Permanent(errors.New("bad")))), nil, "sent/a/1", "", "", 1},
-		"nil":                   {paidOr(returns(nil)), entity, "sent/a/1 sent/a/2 paid/a/0", "", "ErrIgnored", 0},
+		"nil":                   {paidOr(returns(nil)), entity, "sent/a/1 sent/a/2 paid/a/0", "paid/a/0", "", 0},
 		"nil for a named type":  {yekbar.ByType(map[string]handler{"paid": save, "sent": returns(nil)}), entity, "paid/a/0 sent/a/1", "paid/a/0", "ErrIgnored", 0},
 		"nil without Entity":    {paidOr(returns(nil)), nil, "paid/a/0 sent/a/1", "paid/a/0", "", 0},
 		"nil with ErrNoEntity":  {paidOr(returns(nil)), none, "paid/a/0 sent/a/1", "paid/a/0", "", 0},

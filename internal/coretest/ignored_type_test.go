@@ -3,6 +3,7 @@ package coretest
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
@@ -86,6 +87,31 @@ func TestAMessageWithoutATypeReachesTheFallback(t *testing.T) {
 	} {
 		if fate := fateOf(t, c.store, c.handler, yekbar.Config{}, withPayload(name, "{}")); fate != c.fate {
 			t.Errorf("%s: the message is %s, want %s", name, fate, c.fate)
+		}
+	}
+}
+
+func TestAFallbackWithoutAChangeRaisesNoVersion(t *testing.T) {
+	writesFirst := func(ctx context.Context, tx *memstore.Tx, m *yekbar.Message) error {
+		must.Get(0, writes(ctx, tx, m))
+		return paidAnd(doesNothing)(ctx, tx, m)
+	}
+
+	for name, c := range map[string]struct {
+		handler memHandler
+		fates   string
+	}{
+		"it returns nil":           {paidAnd(doesNothing), "ignored applied"},
+		"it writes":                {paidAnd(writes), "applied outdated"},
+		"a wrapper has the change": {writesFirst, "applied outdated"},
+	} {
+		store := memstore.New()
+		var fates []string
+		for _, m := range events("viewed/a/9 paid/a/8") {
+			fates = append(fates, fateOf(t, store, c.handler, yekbar.Config{Entity: yekbar.EntityFromJSON("id", "v")}, m))
+		}
+		if got := strings.Join(fates, " "); got != c.fates {
+			t.Errorf("%s: the messages are %s, want %s", name, got, c.fates)
 		}
 	}
 }

@@ -103,6 +103,8 @@ func (w *world) typeInPayload(m *yekbar.Message) (messageType string) {
 		switch {
 		case it.name == tombstone, lostItsType:
 			messageType = ""
+		case it.ignored:
+			messageType = "viewed"
 		default:
 			messageType = "order"
 		}

@@ -91,6 +91,7 @@ var plantedBugs = []plantedBug{
 	{"an old copy is a conflict despite TreatAsDuplicate", "dead", "worker/too_old.go", "w.consumer.Conflict(j.message, j.storedClaim(), claim)", "j.storedClaim().Conflict(claim)"},
 	{"equal bytes make one dead letter", "early ack", "worker/hold_by_content.go", "cmp.Or(serial, firstSerial), addressOf(m), raw", `"", "", raw`},
 	{"a message without a type is claimed without a change", "early ack|version", "ignored.go", "typeless && (leftAlone || ignores(err))", "typeless && ignores(err)"},
+	{"a fallback without a change raises a version", "version|false warning", "ignored.go", "if it.leftAlone && !didWork {", "if false {"},
 	{"a restored database is not noticed", "refusal", "worker/internal/restore/at_start.go", "|| maps.Equal(saved, current) {", "|| maps.Equal(saved, current) || true {"},
 	{"a message that is too large to be stored is acknowledged", "early ack", "worker/too_large.go", "return jobResult{decision: d, finding: breaker.Answered}", "return jobResult{decision: acknowledge, finding: breaker.Answered}"},
 	{"a message near the broker's delivery limit runs before it is stored", "limit", "worker/attempt_admit.go", `if j.nearLimit.Load() && j.id() != "" {`, "if false {"},
