@@ -6,6 +6,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/run/handling"
 	"github.com/yekbar-go/yekbar/internal/run/hang"
+	"github.com/yekbar-go/yekbar/internal/run/writeback"
 )
 
 // protect calls fn, which runs the user's code. If fn panics or calls runtime.Goexit, the error is a
@@ -14,7 +15,7 @@ func protect(ctx context.Context, hangs *hang.Watch, call hang.Call, fn func() e
 	// A worker replaces a goroutine that ends, and notices a function that doesn't return. So fn can
 	// run in the worker's goroutine, which saves two switches for each message.
 	if worker := handling.WatcherOf(ctx); worker != nil {
-		return callHere(worker, fn)
+		return callHere(ctx, worker, fn)
 	}
 
 	// runtime.Goexit would end the goroutine of any other caller, so fn gets a new goroutine.
@@ -28,7 +29,7 @@ func protect(ctx context.Context, hangs *hang.Watch, call hang.Call, fn func() e
 // protectPure is protect for a function that doesn't use the database. ctx need not have a deadline.
 func protectPure(ctx context.Context, hangs *hang.Watch, call hang.Call, fn func() error) error {
 	if w := handling.WatcherOf(ctx); w != nil {
-		return callHere(w, fn)
+		return callHere(ctx, w, fn)
 	}
 	return callInGoroutine(func() (err error) {
 		hangs.Run(call, func() { err = fn() })
@@ -37,7 +38,7 @@ func protectPure(ctx context.Context, hangs *hang.Watch, call hang.Call, fn func
 }
 
 // callHere calls fn in the worker's goroutine, and tells the worker how fn has failed.
-func callHere(worker handling.Watcher, fn func() error) (err error) {
+func callHere(ctx context.Context, worker handling.Watcher, fn func() error) (err error) {
 	returned := false
 	defer func() {
 		if returned {
@@ -50,7 +51,12 @@ func callHere(worker handling.Watcher, fn func() error) (err error) {
 		if p.Value == nil {
 			worker.HandlerExited(p)
 		}
-		err = handling.Failed(worker, p)
+
+		// Some ORMs panic with a statement's error. If the transaction runs again, nothing has failed.
+		err = p
+		if !writeback.RunsAgain(ctx) {
+			err = handling.Failed(worker, p)
+		}
 	}()
 
 	err = fn()

@@ -15,6 +15,8 @@ import (
 // It uses m.Identity, and compares m.Fingerprint, the type and the origin. While another
 // transaction holds the claim, it waits up to 1 s and then returns ErrInFlight.
 //
+// The isolation level is yours. If you write back what you have read, read it with FOR UPDATE.
+//
 // With a synchronous standby, call AwaitStandby of [StandbyStore] before you
 // acknowledge a duplicate.
 //

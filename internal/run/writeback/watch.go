@@ -147,6 +147,16 @@ func From(ctx context.Context) *Watch {
 	return w
 }
 
+// RunsAgain reports whether the transaction that ctx belongs to was stopped, and will run again.
+func RunsAgain(ctx context.Context) bool {
+	w := From(ctx)
+	if w == nil {
+		return false
+	}
+	verdict, _ := w.Result()
+	return verdict.Cause != None
+}
+
 // Connect is called by the store before BEGIN. It returns the level that the transaction must have.
 // uses reads a text in the database's dialect.
 func (w *Watch) Connect(p Protection, uses func(sql string) []Use) Level {

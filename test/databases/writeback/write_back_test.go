@@ -49,6 +49,10 @@ func TestNoUpdateIsLost(t *testing.T) {
 			"DELETE and INSERT": readThen(func(ctx context.Context, tx querier, units int) error {
 				return errors.Join(tx.exec(ctx, "DELETE FROM stock WHERE id = 1"), tx.exec(ctx, "INSERT INTO stock VALUES (1, $1)", units))
 			}),
+			"a panic with each error": readThen(func(ctx context.Context, tx querier, units int) error {
+				must.Get(0, tx.exec(ctx, setUnits, units))
+				return nil
+			}),
 			"errors hidden by a savepoint": readThen(func(ctx context.Context, tx querier, units int) error {
 				_ = tx.exec(ctx, "SAVEPOINT careless")
 				if tx.exec(ctx, setUnits, units) != nil {
