@@ -166,7 +166,14 @@ func (t told) Process(ctx context.Context, m *yekbar.Message) (yekbar.Result, er
 }
 
 func (t told) ProcessBatch(ctx context.Context, ms []*yekbar.Message) []yekbar.BatchResult {
-	results := t.Consumer.ProcessBatch(ctx, ms)
+	return t.report(ms, t.Consumer.ProcessBatch(ctx, ms))
+}
+
+func (t told) ProcessInOrder(ctx context.Context, ms []*yekbar.Message) []yekbar.BatchResult {
+	return t.report(ms, t.Consumer.ProcessInOrder(ctx, ms))
+}
+
+func (t told) report(ms []*yekbar.Message, results []yekbar.BatchResult) []yekbar.BatchResult {
 	for i, r := range results {
 		if r.Err == nil {
 			t.w.committed(ms[i].Payload)
