@@ -1,7 +1,6 @@
 package yekbar
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -52,7 +51,7 @@ type BatchResult struct {
 
 // setResults sets the result of each item after an attempt that has succeeded. claimed has the
 // database's answers to the claims.
-func (c *Consumer[Tx]) setResults(ctx context.Context, a *attempt, claimed []Claimed) {
+func (c *Consumer[Tx]) setResults(a *attempt, claimed []Claimed) {
 	for i, it := range a.items {
 		switch {
 		case a.removed[i] != nil:
@@ -64,7 +63,7 @@ func (c *Consumer[Tx]) setResults(ctx context.Context, a *attempt, claimed []Cla
 		}
 
 		a.completeResult(it)
-		a.warnOfKey(ctx, it)
+		a.warnOfKey(it)
 		a.warnOfType(it)
 	}
 }

@@ -9,7 +9,7 @@
 // and Session{PrepareStmt: true} send statements elsewhere. With the *sql.Tx there, Begin
 // fails, Connection leaves the transaction, and DisableNestedTransaction keeps the changes
 // of a Transaction that failed. A Transaction that fails can then also undo the changes of
-// another goroutine. sqlstore.DB logs a warning if a program has dbresolver without this package.
+// another goroutine. A consumer refuses to start in a program that has dbresolver without this package.
 //
 // docs/consume/orms.md in the repository has more. The tests with databases are in examples/orm.
 package gormyekbar

@@ -186,6 +186,10 @@ func TestARefusalFailsAtOnce(t *testing.T) {
 	}
 }
 
+type wrappedSource struct{ broker.Source }
+
+func (s wrappedSource) Unwrap() any { return s.Source }
+
 func TestALateSourceIsCheckedLikeAnother(t *testing.T) {
 	for want, add := range map[string]func(l lab, from broker.Source){
 		"Order is ByKey": func(l lab, from broker.Source) {
@@ -198,7 +202,7 @@ func TestALateSourceIsCheckedLikeAnother(t *testing.T) {
 			l.Consume("a", from, nothing, yekbar.Config{}, worker.Config{})
 		},
 		"was wrapped": func(l lab, from broker.Source) {
-			l.Consume("a", struct{ broker.Source }{from}, nothing, yekbar.Config{}, worker.Config{})
+			l.Consume("a", wrappedSource{from}, nothing, yekbar.Config{}, worker.Config{})
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -19,6 +19,8 @@ type absentSource struct {
 	cause *atomic.Value
 }
 
+func (absentSource) Unwrap() any { return nil }
+
 func (s absentSource) Receive(context.Context, int) ([]broker.Delivery, error) {
 	return nil, fmt.Errorf("%w: %s", broker.ErrOutage, s.cause.Load())
 }

@@ -317,6 +317,8 @@ func runPoisoned(l *lab, rounds int, poison func(m *yekbar.Message) bool, wc wor
 // An unawareSource doesn't report that a lease is lost.
 type unawareSource struct{ broker.Source }
 
+func (unawareSource) Unwrap() any { return nil }
+
 func (s unawareSource) Receive(ctx context.Context, limit int) ([]broker.Delivery, error) {
 	ds, err := s.Source.Receive(ctx, limit)
 	for i, d := range ds {

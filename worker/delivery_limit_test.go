@@ -292,6 +292,8 @@ type examinedSource struct {
 	hangs bool
 }
 
+func (examinedSource) Unwrap() any { return nil }
+
 func (s examinedSource) Risks(ctx context.Context) ([]broker.Risk, error) {
 	if s.hangs {
 		<-ctx.Done()
@@ -336,6 +338,8 @@ type bufferingSource struct {
 	broker.Source
 	buffer []broker.Delivery
 }
+
+func (*bufferingSource) Unwrap() any { return nil }
 
 func (s *bufferingSource) Receive(ctx context.Context, _ int) (ds []broker.Delivery, err error) {
 	if len(s.buffer) == 0 {

@@ -27,6 +27,10 @@ func (p *fakeConsumer) Scoped() bool             { return p.scoped }
 func (p *fakeConsumer) Timeout() time.Duration   { return p.timeout }
 func (p *fakeConsumer) Retention() time.Duration { return yekbar.KeepForever }
 
+func (p *fakeConsumer) Config() yekbar.Config                      { return yekbar.Config{} }
+func (p *fakeConsumer) Describe(m *yekbar.Message) *yekbar.Message { return m }
+func (p *fakeConsumer) Tenant(*yekbar.Message) string              { return "" }
+
 func (p *fakeConsumer) Identify(m *yekbar.Message) (yekbar.Claim, error) {
 	id, err := m.Identity()
 	return yekbar.Claim{Consumer: p.Name(), MessageID: id, Fingerprint: m.Fingerprint()}, err

@@ -161,6 +161,8 @@ func TestOutages(t *testing.T) {
 // timeoutIsOutage is a source that reports an outage if no message arrives in time.
 type timeoutIsOutage struct{ broker.Source }
 
+func (timeoutIsOutage) Unwrap() any { return nil }
+
 func (s timeoutIsOutage) Receive(ctx context.Context, limit int) ([]broker.Delivery, error) {
 	ds, err := s.Source.Receive(ctx, limit)
 	if errors.Is(err, context.DeadlineExceeded) {
@@ -175,6 +177,8 @@ type misreportingSource struct {
 	broker.Source
 	misreports bool
 }
+
+func (*misreportingSource) Unwrap() any { return nil }
 
 func (s *misreportingSource) Receive(ctx context.Context, limit int) ([]broker.Delivery, error) {
 	ds, err := s.Source.Receive(ctx, limit)

@@ -148,6 +148,8 @@ type patientSource struct {
 	store *troubledStore
 }
 
+func (patientSource) Unwrap() any { return nil }
+
 func (s patientSource) Receive(ctx context.Context, limit int) ([]broker.Delivery, error) {
 	for {
 		ds, err := s.Source.Receive(ctx, limit)

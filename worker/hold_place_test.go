@@ -154,6 +154,8 @@ type generationSource struct {
 	generation *int
 }
 
+func (generationSource) Unwrap() any { return nil }
+
 func (s generationSource) Receive(ctx context.Context, limit int) ([]broker.Delivery, error) {
 	ds, err := s.Source.Receive(ctx, limit)
 	for i, d := range ds {
@@ -175,6 +177,8 @@ func (d generationDelivery) FormerCoordinates() string { return d.Delivery.Coord
 
 // A sameBytesSource returns the same raw bytes for every message.
 type sameBytesSource struct{ broker.Source }
+
+func (sameBytesSource) Unwrap() any { return nil }
 
 func (s sameBytesSource) Receive(ctx context.Context, limit int) ([]broker.Delivery, error) {
 	ds, err := s.Source.Receive(ctx, limit)

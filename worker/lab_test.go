@@ -32,6 +32,7 @@ type lab struct {
 	// These make something wrong in the processes that start afterwards.
 	changeDatabase func(*database)
 	hideLook       bool // the worker can't ask whether a transaction has a message's claim
+	hideKey        bool // the worker doesn't learn the key that yekbar.Config.OrderingKey reads
 	hideLimit      bool // the worker doesn't know after how many deliveries the broker gives up
 }
 
@@ -67,6 +68,9 @@ func (l *lab) open(h handler, yc yekbar.Config, wc worker.Config) (*process, err
 	var processor worker.Processor = consumer
 	if l.hideLook {
 		processor = struct{ worker.Processor }{consumer} // has only the methods of the interface
+	}
+	if l.hideKey {
+		processor = keylessProcessor{consumer}
 	}
 	p.w, err = worker.New(&killableSource{l.broker.Source(topic), p.killed, l.hideLimit}, processor, wc)
 	return p, err

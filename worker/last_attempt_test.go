@@ -363,10 +363,15 @@ func TestOnlyTheWorkersOwnConsumerHasAttempts(t *testing.T) {
 	})
 }
 
+// claimsOnly hides all other abilities of its store.
+type claimsOnly struct{ yekbar.Store[*memstore.Tx] }
+
+func (claimsOnly) Unwrap() any { return nil }
+
 func TestNoAttemptIsTheLastIfTheStoreKeepsNoDeadLetters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var answers answerLog
-		bare := struct{ yekbar.Store[*memstore.Tx] }{memstore.New()}
+		bare := claimsOnly{memstore.New()}
 		consumer := must.Get(yekbar.NewConsumer("inventory", bare, answers.fail, yekbar.Config{}))
 		_, stop := startWorker(t, newBroker(t, messages(1)...).Source(topic), consumer, threeAttempts())
 		runFor(time.Minute)

@@ -309,6 +309,8 @@ func (n *naiveWorker) handle(ctx context.Context, d broker.Delivery) {
 // worker does.
 type unclosedSource struct{ broker.Source }
 
+func (*unclosedSource) Unwrap() any { return nil }
+
 func (*unclosedSource) Close(context.Context) error { return nil }
 
 // brokerWithOneMessage returns a broker that has the message m-1.

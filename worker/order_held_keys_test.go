@@ -134,6 +134,8 @@ type reassigningSource struct {
 	assignments atomic.Uint64
 }
 
+func (*reassigningSource) Unwrap() any { return nil }
+
 func (m *reassigningSource) Assignments() uint64 { return m.assignments.Load() }
 
 // A hookedStore calls afterHeldKeys once, when it has read the held keys but not

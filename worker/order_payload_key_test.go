@@ -58,11 +58,17 @@ func warnsOf(all []yekbar.Warning, text string) bool {
 	return slices.ContainsFunc(all, func(w yekbar.Warning) bool { return strings.Contains(w.Text, text) })
 }
 
+// A keylessProcessor hides Config.OrderingKey from its worker.
+type keylessProcessor struct{ worker.Processor }
+
+func (keylessProcessor) Config() yekbar.Config                      { return yekbar.Config{} }
+func (keylessProcessor) Describe(m *yekbar.Message) *yekbar.Message { return m }
+
 func TestAKeyFromThePayload(t *testing.T) {
 	// The twin's wrapper hides the key from the worker.
 	start := func(t *testing.T, twin bool, wc worker.Config, ms ...*yekbar.Message) (*lab, *process) {
 		l := newLab(t, nil)
-		l.hideLook = twin
+		l.hideKey = twin
 		publish(t, l.broker, ms...)
 		p := l.start(actsByType(), fromPayload(), wc)
 		runFor(time.Minute)
@@ -100,20 +106,28 @@ func TestAKeyFromThePayload(t *testing.T) {
 			t.Error("a correction is warned of")
 		}
 		return errors.Join(freed, l.wantKeyLog("b", "1 2 4 5"))
-	}}, {"a wrapper that hides the key is warned of", func(t *testing.T, twin bool) error {
-		c := must.Get(yekbar.NewConsumer("inventory", memstore.New(), applyAll, fromPayload()))
-		var p worker.Processor = struct{ worker.Processor }{c}
-		if twin {
-			p = c
-		}
-		_, stop := startWorker(t, newBroker(t, described("1", "good", "a")).Source(topic), p, holdsKeys)
+	}}})
+}
+
+func TestAWrappedConsumerKeepsTheOrderOfItsKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var applied []string
+		c := must.Get(yekbar.NewConsumer("inventory", memstore.New(), func(_ context.Context, _ *memstore.Tx, m *yekbar.Message) error {
+			if m.ID == "1" {
+				sleep(time.Second) // without the key, the second message would overtake this one
+			}
+			applied = append(applied, m.ID)
+			return nil
+		}, fromPayload()))
+
+		source := newBroker(t, described("1", "good", "a"), described("2", "good", "a")).Source(topic)
+		_, stop := startWorker(t, source, struct{ worker.Processor }{c}, worker.Config{SingleProcess: true, Concurrency: 2})
 		runFor(time.Minute)
 		must.Succeed(t, stop())
-		if !warnsOf(c.Warnings(), "hides Config.OrderingKey") {
-			return errors.New("there is no warning")
+		if !slices.Equal(applied, []string{"1", "2"}) {
+			t.Errorf("applied %q, want 1 and then 2", applied)
 		}
-		return nil
-	}}})
+	})
 }
 
 func TestAParkedMessageKeepsAnIDFromTheTransportsKey(t *testing.T) {

@@ -23,6 +23,8 @@ type secondSource struct {
 	withdrawn    bool
 }
 
+func (*secondSource) Unwrap() any { return nil }
+
 func (s *secondSource) AcknowledgedByOthers(context.Context, int) (map[string][]*yekbar.Message, error) {
 	return map[string][]*yekbar.Message{"old": s.acknowledged}, nil
 }

@@ -20,21 +20,27 @@ type shardStore struct {
 
 func (s shardStore) Shard(context.Context) (string, error) { return s.shard, nil }
 
-func TestAShardWithoutACheckOfTenantsIsWarnedOf(t *testing.T) {
+func TestAShardWithoutACheckOfTenantsIsRefused(t *testing.T) {
 	checks := yekbar.Config{CheckTenant: func(context.Context, *yekbar.Message) error { return nil }}
 	for _, test := range []struct {
-		shard  string
-		config yekbar.Config
-		warned bool
+		shard   string
+		config  yekbar.Config
+		refused bool
 	}{{"shop:-80", yekbar.Config{}, true}, {"shop:-80", checks, false}, {"", yekbar.Config{}, false}} {
 		synctest.Test(t, func(t *testing.T) {
-			var log strings.Builder
-			handle := func(context.Context, *memstore.Tx, *yekbar.Message) error { return nil }
+			handled := false
+			handle := func(context.Context, *memstore.Tx, *yekbar.Message) error {
+				handled = true
+				return nil
+			}
 			consumer := must.Get(yekbar.NewConsumer("inventory", shardStore{memstore.New(), test.shard}, handle, test.config))
-			_, stop := startWorker(t, newBroker(t, messages(1)...).Source(topic), consumer, worker.Config{Logger: logTo(&log)})
-			runFor(time.Second)
-			if err := stop(); err != nil || strings.Contains(log.String(), "checks no tenant") != test.warned {
-				t.Errorf("on shard %q, Run returned %v; want a warning: %v\n%s", test.shard, err, test.warned, &log)
+			w := must.Get(worker.New(newBroker(t, messages(1)...).Source(topic), consumer, worker.Config{Logger: logTo(new(strings.Builder))}))
+
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			err := w.Run(ctx)
+			if refused := err != nil && strings.Contains(err.Error(), "CheckTenant"); refused != test.refused || handled == refused {
+				t.Errorf("on shard %q, Run returned %v, and the handler ran: %t; want a refusal: %t", test.shard, err, handled, test.refused)
 			}
 		})
 	}

@@ -20,6 +20,8 @@ type hangingNacks struct {
 	ends func()
 }
 
+func (hangingNacks) Unwrap() any { return nil }
+
 func (s hangingNacks) Receive(ctx context.Context, limit int) ([]broker.Delivery, error) {
 	ds, err := s.Source.Receive(ctx, limit)
 	for i, d := range ds {

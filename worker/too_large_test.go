@@ -333,6 +333,8 @@ type heavySource struct {
 	delivered, acked, most atomic.Int64
 }
 
+func (*heavySource) Unwrap() any { return nil }
+
 func (s *heavySource) Receive(ctx context.Context, limit int) (ds []broker.Delivery, _ error) {
 	if s.delivered.Load() == 0 {
 		limit = 1

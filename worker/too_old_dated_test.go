@@ -21,6 +21,8 @@ type redatedSource struct {
 	change func(broker.Delivery) broker.Delivery
 }
 
+func (redatedSource) Unwrap() any { return nil }
+
 func (s redatedSource) Receive(ctx context.Context, limit int) ([]broker.Delivery, error) {
 	ds, err := s.Source.Receive(ctx, limit)
 	for i, d := range ds {

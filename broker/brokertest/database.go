@@ -86,6 +86,8 @@ func (d *database) ClearAttempts(ctx context.Context, consumer, id string) error
 // worker gives failed ones back to the broker.
 type claimsOnly struct{ yekbar.Store[*memstore.Tx] }
 
+func (claimsOnly) Unwrap() any { return nil }
+
 // apply is the effect of a message.
 func apply(tx *memstore.Tx, m *yekbar.Message) error {
 	v, _ := tx.Get(m.ID)

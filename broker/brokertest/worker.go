@@ -103,6 +103,8 @@ type recorder struct {
 	all []received
 }
 
+func (*recorder) Unwrap() any { return nil }
+
 // received is one recorded delivery.
 type received struct {
 	id      string // "": the message has none, or can't be decoded

@@ -170,9 +170,14 @@ func TestAStatementThatCommitsTurnsTheClaimToDead(t *testing.T) {
 	}
 }
 
+// claimsOnly hides all other abilities of its store.
+type claimsOnly struct{ yekbar.Store[*fakeTx] }
+
+func (claimsOnly) Unwrap() any { return nil }
+
 func TestAnEscapeOverAStoreThatHoldsNothing(t *testing.T) {
 	f := newEscapingStore(0, nil)
-	c, err := yekbar.NewConsumer("inventory", struct{ yekbar.Store[*fakeTx] }{f}, add, yekbar.Config{})
+	c, err := yekbar.NewConsumer("inventory", claimsOnly{f}, add, yekbar.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}

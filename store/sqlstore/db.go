@@ -49,7 +49,6 @@ func DB(ctx context.Context, tx *sql.Tx) *sql.DB {
 	if t == nil {
 		return txdb.New(tx, "", sql.LevelReadCommitted).OpenDB(ctx, context.Background())
 	}
-	warnOfResolver()
 	return t.share().OpenDB(ctx, t.alive)
 }
 

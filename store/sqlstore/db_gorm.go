@@ -1,36 +1,34 @@
 package sqlstore
 
 import (
-	"log/slog"
+	"errors"
 	"runtime/debug"
 	"slices"
 	"sync"
-	"sync/atomic"
-
-	"github.com/yekbar-go/yekbar"
 )
 
-var (
-	usesResolver    atomic.Bool
-	resolverWarning = yekbar.Warning{
-		Text: "this program uses sqlstore.DB and GORM's plugin dbresolver. If sqlstore.DB is GORM's ConnPool, " +
-			"dbresolver sends changes past the handler's transaction, and they can happen twice",
-		Mend: "use gormyekbar.Session(ctx, root, tx) instead",
-	}
-)
+// GORM's plugin dbresolver takes statements away from a *sql.DB that is GORM's ConnPool, and sends
+// them to pools of its own. These have no guard, so the store never sees the statements. Only the
+// program's modules show the risk.
 
-// warnOfResolver is called by DB. The statements that GORM's plugin dbresolver takes away
-// never come here, and its own pools have no guard. Only the program's modules show the risk.
-var warnOfResolver = sync.OnceFunc(func() {
-	if build, ok := debug.ReadBuildInfo(); ok && resolverMayEscape(build.Deps) {
-		usesResolver.Store(true)
-		slog.Warn("sqlstore: " + resolverWarning.Text + ": " + resolverWarning.Mend)
+// programModules returns the modules that the program was built with.
+var programModules = sync.OnceValue(func() []*debug.Module {
+	if build, ok := debug.ReadBuildInfo(); ok {
+		return build.Deps
 	}
+	return nil
 })
 
-func resolverMayEscape(modules []*debug.Module) bool {
+// checkResolver refuses a program that has dbresolver, but not the module that keeps it out of a
+// handler's transaction.
+func checkResolver() error {
 	has := func(path string) bool {
-		return slices.ContainsFunc(modules, func(m *debug.Module) bool { return m.Path == path })
+		return slices.ContainsFunc(programModules(), func(m *debug.Module) bool { return m.Path == path })
 	}
-	return has("gorm.io/plugin/dbresolver") && !has("github.com/yekbar-go/yekbar/gormyekbar")
+	if !has("gorm.io/plugin/dbresolver") || has("github.com/yekbar-go/yekbar/gormyekbar") {
+		return nil
+	}
+
+	return errors.New("sqlstore: this program has GORM's plugin dbresolver, which can send a handler's changes past its transaction, so that they " +
+		"happen twice: let handlers use gormyekbar.Session(ctx, root, tx). If no handler uses GORM with that plugin, write that into Config.AllowUnguarded")
 }

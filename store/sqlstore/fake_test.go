@@ -117,7 +117,7 @@ func (f *fake) result(text string) driver.Rows {
 		return &fakeRows{f: f, values: []driver.Value{int64(5000)}}
 	case strings.Contains(text, "journal_mode"):
 		return &fakeRows{f: f, values: []driver.Value{"wal"}}
-	case strings.Contains(text, "synchronous"):
+	case strings.Contains(text, "PRAGMA synchronous"):
 		return &fakeRows{f: f, values: []driver.Value{int64(2)}}
 	}
 	return &fakeRows{f: f, values: []driver.Value{"1"}, bad: strings.Contains(text, "torn")}

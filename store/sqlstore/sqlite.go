@@ -67,12 +67,18 @@ func (c *guardConn) setUpSQLite(ctx context.Context, wait time.Duration) error {
 		return fmt.Errorf("%w: journal_mode is %q and can't be changed to WAL: use a database file on a local disk", yekbar.ErrEnvironment, text(row[0]))
 	}
 
-	// With less than FULL, a power cut can lose a transaction whose message was acknowledged.
+	return c.syncSQLite(ctx)
+}
+
+// syncSQLite is dbserver.SyncSQLite for a guarded connection. With less than FULL, a power cut can
+// lose a transaction whose message was acknowledged.
+func (c *guardConn) syncSQLite(ctx context.Context) error {
 	const (
 		full  = "2"
 		extra = "3"
 	)
-	if row, err = c.row(ctx, "PRAGMA synchronous"); err != nil {
+	row, err := c.row(ctx, "PRAGMA synchronous")
+	if err != nil {
 		return err
 	}
 	if level := text(row[0]); level != full && level != extra {

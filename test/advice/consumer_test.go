@@ -266,8 +266,10 @@ func (s statefulStore) Attempt(ctx context.Context, claims []yekbar.Claim, fn fu
 	return s.Store.Attempt(ctx, claims, fn)
 }
 
-// A hidingStore is a wrapper without the method Unwrap.
+// A hidingStore hides the abilities of its store on purpose.
 type hidingStore struct{ yekbar.Store[tx] }
+
+func (hidingStore) Unwrap() any { return nil }
 
 type unwrappingStore struct{ yekbar.Store[tx] }
 
@@ -283,12 +285,12 @@ func TestAdviceAboutWrappedStores(t *testing.T) {
 		{
 			name:  "no Unwrap",
 			says:  "hides the store that it wraps",
-			in:    logs,
-			cause: deploying(release{consumerStore: hiding}),
+			in:    refusal,
+			cause: deploying(release{consumerStore: func(s yekbar.Store[tx]) yekbar.Store[tx] { return struct{ yekbar.Store[tx] }{s} }}),
 			ways:  ways{"add it": unwrap},
 		},
 		{
-			name: "no Unwrap, and a rename",
+			name: "hidden on purpose, and a rename",
 			says: "Config.FormerNames is set, but the store",
 			in:   refusal,
 			cause: func(s *site) {
@@ -298,14 +300,14 @@ func TestAdviceAboutWrappedStores(t *testing.T) {
 			ways: ways{"add it": unwrap},
 		},
 		{
-			name:  "no Unwrap, and ordering keys",
+			name:  "hidden on purpose, and ordering keys",
 			says:  "the store can't keep messages that must wait",
 			in:    logs,
 			cause: withKeys(deploying(release{consumerStore: hiding, worker: worker.Config{SingleProcess: true}})),
 			ways:  ways{"use a HoldingStore": unwrap},
 		},
 		{
-			name:  "no Unwrap, and ByKey",
+			name:  "hidden on purpose, and ByKey",
 			says:  "Order is ByKey, but the store",
 			in:    refusal,
 			cause: withKeys(deploying(release{consumerStore: hiding, worker: byKey})),
@@ -314,7 +316,7 @@ func TestAdviceAboutWrappedStores(t *testing.T) {
 		{
 			name:  "a shard",
 			says:  "and the consumer checks no tenant",
-			in:    lasting,
+			in:    refusal,
 			cause: deploying(release{store: func(s *memstore.Store) yekbar.Store[tx] { return shardStore{s} }}),
 			ways: ways{"set CheckTenant": changing(func(r *release) {
 				r.config.CheckTenant = func(context.Context, *yekbar.Message) error { return nil }

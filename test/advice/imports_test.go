@@ -137,6 +137,8 @@ type neighbourSource struct {
 	acknowledged []*yekbar.Message
 }
 
+func (neighbourSource) Unwrap() any { return nil }
+
 func (n neighbourSource) AcknowledgedByOthers(context.Context, int) (map[string][]*yekbar.Message, error) {
 	return map[string][]*yekbar.Message{"legacy": n.acknowledged}, nil
 }

@@ -179,7 +179,7 @@ func TestAdviceAboutSubscriptions(t *testing.T) {
 			in:   lasting,
 			cause: func(s *site) {
 				early := mailer("")
-				early.source = func(source) source { return struct{ source }{otherBroker().Source("orders")} }
+				early.source = func(source) source { return unwrappingSource{Source: otherBroker().Source("orders")} }
 				both(early, release{})(s)
 			},
 			ways: ways{"upgrade the other program": func(s *site) {

@@ -88,18 +88,6 @@ func TestAdviceAboutOrder(t *testing.T) {
 			},
 		},
 		{
-			name:  "a wrapper hides the key",
-			says:  "a wrapper around the consumer hides Config.OrderingKey",
-			in:    logs,
-			cause: deploying(release{config: keyInPayload, worker: byKey, processor: hideMethods}),
-			ways: ways{
-				"embed the consumer": embedConsumer,
-				"add the methods": changing(func(r *release) {
-					r.processor = func(c consumer) worker.Processor { return struct{ describingProcessor }{c} }
-				}),
-			},
-		},
-		{
 			name:  "a second SingleProcess",
 			says:  "SingleProcess is set, but a second worker of this consumer runs",
 			in:    lasting,
@@ -131,10 +119,4 @@ func TestAdviceAboutOrder(t *testing.T) {
 			ways: ways{"check the data": restartAsTold},
 		},
 	})
-}
-
-type describingProcessor interface {
-	worker.Processor
-	Describe(*yekbar.Message) *yekbar.Message
-	Config() yekbar.Config
 }

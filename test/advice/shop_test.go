@@ -35,7 +35,6 @@ type release struct {
 	consumerStore func(yekbar.Store[tx]) yekbar.Store[tx] // not for the effect
 	source        func(broker.Source) broker.Source
 	handler       func(handler) handler
-	processor     func(consumer) worker.Processor
 	call          func(effect.DoFunc) effect.DoFunc
 
 	// more adds further parts.
@@ -54,11 +53,7 @@ func (s *site) build(p *pod, r release) {
 	source := wrapped(s.source(cmp.Or(r.subscription, "orders")), r.source)
 	r.config.Logger = p.logger()
 	stock, err := yekbar.NewConsumer(cmp.Or(r.consumer, "stock"), wrapped(store, r.consumerStore), wrapped[handler](p.book, r.handler), r.config)
-	switch {
-	case !p.app.Check(err):
-	case r.processor != nil:
-		p.app.Worker(source, r.processor(stock), r.worker)
-	default:
+	if p.app.Check(err) {
 		p.app.Worker(source, stock, r.worker)
 	}
 

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 func TestAdviceAboutTenants(t *testing.T) {
@@ -42,21 +41,8 @@ func TestAdviceAboutTenants(t *testing.T) {
 				"set Tenant":                steps(readCustomer, wantOthersToGoOn, repairBob),
 			},
 		},
-		{
-			name:  "they do so behind a wrapper",
-			says:  "which a wrapper around the consumer hides",
-			in:    lasting,
-			cause: bobHangs(release{config: yekbar.Config{Tenant: customer}, processor: hideMethods}),
-			ways:  ways{"embed the consumer": steps(embedConsumer, wantOthersToGoOn, repairBob)},
-		},
 	})
 }
-
-func hideMethods(c consumer) worker.Processor { return struct{ worker.Processor }{c} }
-
-var embedConsumer = changing(func(r *release) {
-	r.processor = func(c consumer) worker.Processor { return struct{ *yekbar.Consumer[tx] }{c} }
-})
 
 // bobHangs deploys a release whose handler waits in vain for the server of one customer.
 func bobHangs(r release) func(*site) {

@@ -12,7 +12,7 @@ var withoutRow = map[string][]string{
 		"InnoDB can't purge rows",
 		"set both to on",
 		"Yekbar's tables are missing",
-		"until they have version",
+		"this release needs version",
 		"end this warning with",
 	},
 	"it repeats the refusal of a worker, and that has rows": {
@@ -60,6 +60,5 @@ var withoutRow = map[string][]string{
 		"has recent keys of two partitioners",
 		"the recent keys of the topic",
 		"a producer publishes with QoS 0",
-		"GORM's plugin dbresolver",
 	},
 }

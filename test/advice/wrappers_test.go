@@ -32,7 +32,7 @@ func TestAdviceAboutWrappedBrokers(t *testing.T) {
 		{
 			name:  "a source without Unwrap",
 			says:  "that it wraps, which switches off the check for a restore at the start",
-			in:    lasting,
+			in:    refusal,
 			cause: deploying(release{source: func(s broker.Source) broker.Source { return struct{ broker.Source }{s} }}),
 			ways:  ways{"add it": deploying(release{source: func(s broker.Source) broker.Source { return unwrappingSource{s, s} }})},
 		},

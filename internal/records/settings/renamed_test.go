@@ -329,25 +329,19 @@ type unwrapping struct{ yekbar.Store[tx] }
 func (u unwrapping) Unwrap() any { return u.Store }
 
 func TestAWrapperWithoutUnwrap(t *testing.T) {
-	onSite(t, "is named", func(s *site) {
-		for store, want := range map[yekbar.Store[tx]]int{struct{ yekbar.Store[tx] }{s.store}: 1, unwrapping{s.store}: 0} {
-			var log bytes.Buffer
-			logger := slog.New(slog.NewTextHandler(&log, nil))
-			c, err := yekbar.NewConsumer("stock", store, book, yekbar.Config{Logger: logger})
-			must.Succeed(s, err)
-			_, err = worker.New(s.broker.Source("orders"), c, worker.Config{FormerNames: []string{"old"}})
-			if refused := err != nil && strings.Contains(err.Error(), "Unwrap"); refused != (want == 1) {
-				s.Errorf("%T with FormerNames: %v", store, err)
-			}
-			_, err = worker.New(s.broker.Source("orders"), c, worker.Config{Logger: logger})
-			must.Succeed(s, err)
-			_, err = c.Process(s.Context(), &yekbar.Message{ID: "1"})
-			must.Succeed(s, err)
-			for _, text := range []string{"Unwrap", "dead letters", "pauses", "standby"} {
-				if strings.Count(log.String(), text) != 2*want {
-					s.Errorf("%T: want %q from worker and consumer %d times each:\n%s", store, text, want, &log)
-				}
+	onSite(t, "is refused", func(s *site) {
+		_, err := yekbar.NewConsumer("stock", struct{ yekbar.Store[tx] }{s.store}, book, yekbar.Config{})
+		for _, text := range []string{"Unwrap", "dead letters", "pauses", "standby"} {
+			if err == nil || !strings.Contains(err.Error(), text) {
+				s.Errorf("got %v, want a refusal with %q", err, text)
 			}
 		}
+
+		c, err := yekbar.NewConsumer("stock", unwrapping{s.store}, book, yekbar.Config{})
+		must.Succeed(s, err)
+		_, err = worker.New(s.broker.Source("orders"), c, worker.Config{FormerNames: []string{"old"}})
+		must.Succeed(s, err)
+		_, err = c.Process(s.Context(), &yekbar.Message{ID: "1"})
+		must.Succeed(s, err)
 	})
 }

@@ -122,6 +122,8 @@ func TestCloseWithBacklog(t *testing.T) {
 // with the broker.
 type storeWithoutParking struct{ yekbar.Store[*memstore.Tx] }
 
+func (storeWithoutParking) Unwrap() any { return nil }
+
 // A message whose handler panics is not acknowledged.
 func TestPanicIsNotAcknowledged(t *testing.T) {
 	t.Parallel()

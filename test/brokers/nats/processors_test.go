@@ -19,6 +19,10 @@ func (processorBase) Scoped() bool             { return true }
 func (processorBase) Timeout() time.Duration   { return 10 * time.Second }
 func (processorBase) Retention() time.Duration { return yekbar.KeepForever }
 
+func (processorBase) Config() yekbar.Config                      { return yekbar.Config{} }
+func (processorBase) Describe(m *yekbar.Message) *yekbar.Message { return m }
+func (processorBase) Tenant(*yekbar.Message) string              { return "" }
+
 func (processorBase) Identify(m *yekbar.Message) (yekbar.Claim, error) {
 	id, err := m.Identity()
 	return yekbar.Claim{MessageID: id}, err

@@ -21,6 +21,8 @@ import (
 // hasty is the wrong twin: it acknowledges messages as soon as it receives them.
 type hasty struct{ broker.Source }
 
+func (hasty) Unwrap() any { return nil }
+
 func (h hasty) Receive(ctx context.Context, limit int) ([]broker.Delivery, error) {
 	ds, err := h.Source.Receive(ctx, limit)
 	for _, d := range ds {

@@ -167,6 +167,12 @@ func TestCommitsOfSQLiteWaitForTheDisk(t *testing.T) {
 		"a store without the guard": {false, func(_ *sql.DB, s *sqlstore.Store) error {
 			return s.InTx(t.Context(), func(context.Context, *sql.Tx) error { return nil })
 		}},
+		"the user's own transaction": {true, func(db *sql.DB, s *sqlstore.Store) error {
+			return ownTransactions(db)(func(tx *sql.Tx) error {
+				_, err := yekbar.ClaimTx(t.Context(), s, tx, "inventory", &yekbar.Message{ID: "own"})
+				return err
+			})
+		}},
 		"the queue table": {false, func(db *sql.DB, _ *sqlstore.Store) error {
 			return queuePublisher(db, schema.SQLite).Publish(t.Context(), []*yekbar.Message{{Topic: "orders"}})
 		}},

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
@@ -17,6 +18,7 @@ import (
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
+	"github.com/yekbar-go/yekbar/worker"
 )
 
 func TestStoreSuiteOnAShard(t *testing.T) {
@@ -81,8 +83,26 @@ func TestKills(t *testing.T) {
 }
 
 func killedStore(newDatabase func(testing.TB) string) brokersuite.Store {
-	return brokersuite.SQL("Vitess", sqlstore.MariaDB, newDatabase, func(url string, _ func()) (*sql.DB, error) { return openURL(url) })
+	store := brokersuite.SQL("Vitess", sqlstore.MariaDB, newDatabase, func(url string, _ func()) (*sql.DB, error) { return openURL(url) })
+	open := store.Open
+	store.Open = func(ctx context.Context, url string, committing func()) (*brokersuite.Database, error) {
+		db, err := open(ctx, url, committing)
+		if err != nil {
+			return nil, err
+		}
+
+		newConsumer := db.Consumer
+		db.Consumer = func(h brokersuite.Handler, c yekbar.Config) (worker.Processor, error) {
+			c.CheckTenant = anyTenant
+			return newConsumer(h, c)
+		}
+		return db, nil
+	}
+	return store
 }
+
+// anyTenant is the CheckTenant of messages that are for every shard.
+func anyTenant(context.Context, *yekbar.Message) error { return nil }
 
 func openURL(url string) (*sql.DB, error) {
 	return sqlstore.Open("mysql", must.Get(servers.MariaDBConfig(url)).FormatDSN())

@@ -91,12 +91,20 @@ func TestWorkersKeepTheMessagesOfOtherShards(t *testing.T) {
 		}
 		wantWords(t, yekbarOn("shop:80-", "dead show checked "+ms[1].ID), "the tenant lives on shard shop:-80, and this is shop:80-")
 	})
-	t.Run("wrong twin: without the check it is applied, and doctor warns", func(t *testing.T) {
-		work(t, s.consumer(book("ledger")), message(low))
+	t.Run("without the check the worker is refused", func(t *testing.T) {
+		source := membroker.New(membroker.Config{Capabilities: membroker.Typical(), Topics: []string{"orders"}}).Source("orders")
+		w := must.Get(worker.New(source, s.consumer(book("ledger")), worker.Config{Logger: slog.New(slog.DiscardHandler)}))
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		if err := w.Run(ctx); err == nil || !strings.Contains(err.Error(), "checks no tenant") {
+			t.Errorf("Run returned %v, want a refusal", err)
+		}
+	})
+	t.Run("wrong twin: with a check that lets all pass, it is applied", func(t *testing.T) {
+		work(t, must.Get(yekbar.NewConsumer("books", s.Store, book("ledger"), yekbar.Config{CheckTenant: anyTenant})), message(low))
 		if misplaced() != 1 {
 			t.Error("the foreign message has no row here")
 		}
-		await.True(t, patience, "doctor warns", func() bool { return strings.Contains(yekbarOn("shop:80-", "doctor"), "checks no tenant") })
 	})
 	t.Run("a handler that reaches another shard has its message parked", func(t *testing.T) {
 		s, m := c.site(t, "main"), message(high)

@@ -200,6 +200,8 @@ type reportingSource struct {
 	c *workerProcess
 }
 
+func (*reportingSource) Unwrap() any { return nil }
+
 func (s *reportingSource) Receive(ctx context.Context, limit int) ([]broker.Delivery, error) {
 	subprocess.Say("receiving")
 	ds, err := s.Source.Receive(ctx, limit)

@@ -28,6 +28,8 @@ type lossyAcks struct {
 	random *rand.Rand
 }
 
+func (*lossyAcks) Unwrap() any { return nil }
+
 func newLossyAcks(s broker.Source, c workerConfig) *lossyAcks {
 	// A message whose acknowledgement is lost comes again when its lease ends.
 	// Without a short lease, or if it holds up all later messages, the demo
