@@ -22,6 +22,7 @@
 //	tenants.go    messages that belong to another shard
 //	outbox.go     the relay's table and destination
 //	effects.go    the payment provider
+//	reuse.go      handlers that try the ID of another message
 //	links.go      the links of rows and effects to their causes
 //	requests.go   HTTP clients
 //	operator.go   people who replay, correct, discard and restore messages

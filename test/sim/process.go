@@ -154,7 +154,7 @@ func (w *world) newProcess(slot int, name string, r release) *process {
 		ec.Ask = p.ask
 	}
 	brokerDown := w.on["outage"] && pick(w.random, true, false)
-	p.shop = p.app.Keyed("shop", p.serve, httpkey.Config{Caller: httpkey.Anyone, Timeout: timeout})
+	p.shop = p.app.Keyed("shop", p.serve, httpkey.Config{Caller: callerOf, Timeout: timeout})
 	if slot == 0 || !w.oneConsumer {
 		wc := wc
 		if wc.FormerNames = r.formerNames(consumerRole); w.on["retention"] && !w.datesCopies() {

@@ -307,6 +307,12 @@ func (p *process) change(ctx context.Context, tx any, it *item, corrected bool) 
 	if err == nil && e != nil {
 		err = p.charges.Plan(ctx, tx, &yekbar.Message{ID: e.id, OrderingKey: e.key, Payload: []byte(e.name)})
 	}
+	if err == nil && p.on["reuse"] && len(rows) > 0 && !bySQL {
+		err = p.reuseRowID(ctx, tx, rows[0])
+	}
+	if err == nil && p.on["reuse"] && e != nil {
+		err = p.reuseEffectID(ctx, tx, e)
+	}
 	if err != nil {
 		return err
 	}

@@ -97,6 +97,12 @@ var plantedBugs = []plantedBug{
 	{"a message near the broker's delivery limit runs before it is stored", "limit", "worker/attempt_admit.go", `if j.nearLimit.Load() && j.id() != "" {`, "if false {"},
 	{"a message near the delivery limit is stored before the one in front of it", "order: m", "worker/queue.go", "\tif j.key == \"\" {\n\t\treturn q.move(j, nil)", "\tif j.nearLimit.Load() && j.key != \"\" && len(q.lines[j.key]) > 1 {\nq.lines[j.key] = slices.Insert(q.lines[j.key], 1, j)\nq.behind++\nreturn nil\n}\n\tif j.key == \"\" {\n\t\treturn q.move(j, nil)"},
 	{"a message without an ID gets one", "guessed", "consumer_claim.go", "\tsource, id, err := c.config.ID.find(m)\n", "\tsource, id, err := c.config.ID.find(m)\nif id == \"\" {\nid, err = string(m.Payload), nil\n}\n"},
+	{"a failed call of GraphQL is committed", "answer", "httpkey/failure.go", "return isGraphQL(r, requestBody)", "return false"},
+	{"a key is forgotten when its route is widened", "twice", "httpkey/widened.go", "\t\t\treturn found", "\t\t\treturn \"\""},
+	{"a caller that is nil is accepted", "twice", "httpkey/caller.go", "\t\treturn errCallerIsNil", "\t\treturn nil"},
+	{"a transaction gives one ID to two messages", "reuse", "outbox/id_reused.go", "if reused {", "if reused && false {"},
+	{"two consumers add one ID", "reuse", "outbox/id_chosen.go", "if first.consumer == this.consumer {", "if true {"},
+	{"a message takes the effect of another one", "reuse", "effect/borrowed.go", "if hasNoAuthor && !isWholeIdentity {", "if hasNoAuthor && !isWholeIdentity && false {"},
 	{"a request is answered although its COMMIT failed", "answer", "httpkey/handler.go", "\tcase err != nil:\n\t\th.answerError(w, x, err)\n", "\tcase err != nil && x.answer != nil:\nx.answer.send(w)\ncase err != nil:\n\t\th.answerError(w, x, err)\n"},
 
 	{"push confirms a message that was given back", "early ack", "push/delivery.go", "d.settle(ctx, result)", "d.settle(ctx, nil)"},
