@@ -212,9 +212,11 @@ func (w *world) failure(it *item) (kind string, err error) {
 // handle is the handler of messages and requests.
 func (p *process) handle(ctx context.Context, tx any, m *yekbar.Message) (err error) {
 	name, corrected := strings.CutSuffix(string(m.Payload), "+")
-	if err := p.useCounter(tx, name); err != nil {
+	endCounter, err := p.useCounter(tx, name)
+	if err != nil {
 		return err
 	}
+	defer func() { endCounter(err) }()
 
 	tied := yekbar.Tied(ctx, m)
 	var it *item

@@ -54,22 +54,30 @@ func (w *world) offerCounter(tx any, c *counterTx) (end func()) {
 	return func() { w.locked(func() { delete(w.counter.open, tx) }) }
 }
 
-// useCounter is the first step of a handler.
-func (w *world) useCounter(tx any, name string) error {
+// useCounter is the first step of a handler, which calls end with its result.
+func (w *world) useCounter(tx any, name string) (end func(error), err error) {
 	var c *counterTx
 	w.locked(func() { c = w.counter.open[tx] })
 	if c == nil {
-		return nil
+		return func(error) {}, nil
+	}
+
+	// The UPDATE is like a queued statement. If its message is taken out of a batch, it is dropped.
+	before := *c
+	end = func(err error) {
+		if err != nil {
+			*c = before
+		}
 	}
 
 	serial, _ := strconv.Atoi(name[1:]) // a name is a letter and a number
 	switch serial % 3 {
 	case 0:
-		return w.writeBack(c)
+		err = w.writeBack(c)
 	case 1:
-		return w.lockAndCount(c, name)
+		err = w.lockAndCount(c, name)
 	}
-	return nil
+	return end, err
 }
 
 func (w *world) writeBack(c *counterTx) error {
