@@ -48,7 +48,17 @@ func TestAHandlerCannotWriteThroughThePool(t *testing.T) {
 	drivers.Each(t, func(t *testing.T, d drivers.Driver) {
 		store, db := d.Store(t, sqlstore.Config{})
 		must.Get(db.Exec(createNotes))
-		checkOutside(t, store, d.Dialect, db, waysOfSQL(db))
+
+		ways := waysOfSQL(db)
+		if d.Dialect != sqlstore.SQLite { // there a handler can't begin a second transaction
+			ways["InTx"] = func(ctx context.Context, statement string) error {
+				return store.InTx(ctx, func(ctx context.Context, tx *sql.Tx) error {
+					_, err := tx.ExecContext(ctx, statement)
+					return err
+				})
+			}
+		}
+		checkOutside(t, store, d.Dialect, db, ways)
 	})
 
 	t.Run("pgxstore", func(t *testing.T) {
@@ -62,6 +72,12 @@ func TestAHandlerCannotWriteThroughThePool(t *testing.T) {
 		defer db.Close()
 		ways := waysOfPgx(pool)
 		ways["database/sql"] = waysOfSQL(db)["Exec"]
+		ways["InTx"] = func(ctx context.Context, statement string) error {
+			return store.InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
+				_, err := tx.Exec(ctx, statement)
+				return err
+			})
+		}
 		checkOutside(t, store, sqlstore.PostgreSQL, db, ways)
 
 		// The handler itself gets Yekbar's error too.
