@@ -69,14 +69,21 @@ func TestAdviceAboutRequests(t *testing.T) {
 		},
 		{
 			name: "the name of another service's consumer",
-			says: "an HTTP handler has the name of a consumer or an effect",
+			says: "an HTTP handler has the name of a consumer or an effect with a shorter Retention",
 			in:   lasting,
 			cause: func(s *site) {
 				s.deploy(mailer("mails"))
-				s.start(withAPI("mail", byUser))
+				s.start(withAPI("mail", httpkey.Config{Caller: byUser.Caller, Retention: yekbar.KeepForever}))
 				s.pass(time.Minute)
 			},
-			ways: ways{"another name": steps(replaceSecond(withAPI("checkout", byUser)), (*site).sendCopies)},
+			ways: ways{"raise its Retention": func(s *site) {
+				second := s.pods[1]
+				s.stop(s.pods[0])
+				r := mailer("mails")
+				r.config.Retention = yekbar.KeepForever
+				s.start(r)
+				second.takeLog()
+			}},
 		},
 		{
 			name:  "old keys can't be deleted",

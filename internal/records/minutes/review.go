@@ -141,10 +141,7 @@ func (r *reviews) peers(own yekbar.WorkerMinute, rows []yekbar.WorkerMinute) (al
 // conflicts compares the owner with one peer.
 func (w *Writer) conflicts(row yekbar.WorkerMinute) (found []yekbar.Warning) {
 	if row.Kind != w.totals.own.Kind {
-		return []yekbar.Warning{{
-			Text: "an HTTP handler has the name of a consumer or an effect, so they delete each other's claims, and a repeat can take effect twice",
-			Mend: "give the HTTP handler another name. It then knows no earlier key, so choose a time when few clients repeat requests",
-		}}
+		return w.compareRetentions(row)
 	}
 	own := Peer{Setup: w.totals.last.Setup, Topics: w.topics.all()}
 	other := Peer{Topics: row.Topics, Stopped: row.State == Stopped}
@@ -164,4 +161,28 @@ func (w *Writer) conflicts(row yekbar.WorkerMinute) (found []yekbar.Warning) {
 		}
 	}
 	return found
+}
+
+// compareRetentions compares an HTTP handler with a worker that has its name. Both delete the claims
+// under that name. The handler keeps to the longer retention, but the worker only knows its own.
+func (w *Writer) compareRetentions(row yekbar.WorkerMinute) []yekbar.Warning {
+	handler, worker := w.totals.last.Setup, SetupOf(row)
+	switch {
+	case row.Kind == HTTP:
+		handler, worker = worker, handler
+	case w.totals.own.Kind != HTTP:
+		return nil
+	}
+
+	keys, keysErr := time.ParseDuration(handler.Shared["Retention"])
+	claims, claimsErr := time.ParseDuration(worker.Shared["Retention"])
+	bothKnown := keysErr == nil && claimsErr == nil
+	workerKeepsLonger := claims == yekbar.KeepForever || (keys != yekbar.KeepForever && claims >= keys)
+	if !bothKnown || workerKeepsLonger {
+		return nil
+	}
+	return []yekbar.Warning{{
+		Text: "an HTTP handler has the name of a consumer or an effect with a shorter Retention, which deletes its keys too early, so a repeat can take effect twice",
+		Mend: "raise the Retention of the consumer or the effect to that of the HTTP handler",
+	}}
 }
