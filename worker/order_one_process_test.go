@@ -13,7 +13,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -123,6 +125,7 @@ func (s *nackLog) Unwrap() any { return s.Source }
 
 func (s *nackLog) Receive(ctx context.Context, limit int) ([]broker.Delivery, error) {
 	ds, err := s.Source.Receive(ctx, limit)
+	sleep(time.Microsecond) // the worker sees the end of a lease before the redelivery
 	for i, d := range ds {
 		s.received++
 		ds[i] = &slowNack{d, s, 10 * time.Millisecond / time.Duration(s.received)}
@@ -143,14 +146,61 @@ func (d *slowNack) Nack(ctx context.Context, delay time.Duration) error {
 }
 
 func TestAStoppingWorkerGivesAKeyBackInItsOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		source := &nackLog{Source: newBroker(t, keyMessages("a", 10)...).Source(topic)}
-		consumer := must.Get(yekbar.NewConsumer("inventory", memstore.New(), untilCancelled, yekbar.Config{}))
-		_, stop := startWorker(t, source, consumer, worker.Config{Grace: time.Second})
-		runFor(time.Second)
-		_ = stop() // it reports the handler that was cut off
+	for name, ms := range map[string][]*yekbar.Message{
+		"its first message runs":  keyMessages("a", 10),
+		"its first message waits": slices.Concat(keyMessages("b", 1), keyMessages("a", 10)),
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				source := &nackLog{Source: newBroker(t, ms...).Source(topic)}
+				consumer := must.Get(yekbar.NewConsumer("inventory", memstore.New(), untilCancelled, yekbar.Config{}))
+				_, stop := startWorker(t, source, consumer, worker.Config{Concurrency: 1, Prefetch: 20, Grace: time.Second})
+				runFor(time.Second)
+				_ = stop() // it reports the handler that was cut off
 
-		must.Succeed(t, checkOrder(&source.callLog, "a", 10))
+				must.Succeed(t, checkOrder(&source.callLog, "a", 10))
+			})
+		})
+	}
+}
+
+// If each Nack waited for the one before it, a new message of the key could come in between.
+func TestARunningWorkerGivesAKeyBackAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		caps := membroker.Typical()
+		caps.Extendable = false
+		b := membroker.New(membroker.Config{Capabilities: caps})
+
+		// a-1 begins after b-1, and its lease ends while it runs.
+		leaseEnds := time.Now().Add(caps.Lease)
+		var log callLog
+		handle := func(ctx context.Context, _ *memstore.Tx, m *yekbar.Message) error {
+			if time.Now().Before(leaseEnds) && !wait.For(ctx, caps.Lease*2/3) {
+				return ctx.Err()
+			}
+			log.add(m)
+			return nil
+		}
+		consumer := must.Get(yekbar.NewConsumer("inventory", memstore.New(), handle, yekbar.Config{Timeout: caps.Lease - time.Second}))
+
+		ms := keyMessages("a", 6)
+		publish(t, b, keyMessages("b", 1)[0], ms[0])
+		w, stop := startWorker(t, &nackLog{Source: b.Source(topic)}, consumer, worker.Config{Concurrency: 1, Prefetch: 20})
+		runFor(caps.Lease / 2)
+		publish(t, b, ms[1:5]...)
+
+		// The slowest Nack takes less than 4 ms, and all four together take more than 9 ms.
+		runFor(time.Until(leaseEnds) + 5*time.Millisecond)
+		publish(t, b, ms[5])
+		runFor(time.Second)
+		must.Succeed(t, stop())
+
+		if n := w.Stats().GivenBack; n != 4 {
+			t.Errorf("%d messages went back to the broker, want the 4 behind a-1", n)
+		}
+		if got := log.ofKey("a"); !strings.HasSuffix(got, "a-6") {
+			t.Errorf("the messages were handled as %q, want a-6 last", got)
+		}
 	})
 }
 
