@@ -29,7 +29,7 @@ func (e *examination) mariadb() {
 	}
 	var flush int
 	if e.ask("durability", []any{&flush}, "SELECT @@innodb_flush_log_at_trx_commit") {
-		e.judge(flush != 1, "durability", Warning, "set it to 1: a power cut can lose acknowledged messages", "innodb_flush_log_at_trx_commit is %d", flush)
+		e.judge(flush != 1, "durability", Warning, "set it to 1: a crash of the machine can lose acknowledged messages", "innodb_flush_log_at_trx_commit is %d", flush)
 	}
 	var binlog bool
 	if e.ask("durability", []any{&binlog, &flush}, "SELECT @@log_bin, @@sync_binlog") && binlog {

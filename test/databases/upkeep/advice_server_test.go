@@ -143,7 +143,7 @@ func TestAdviceAboutMariaDB(t *testing.T) {
 			refusal: fmt.Sprint("set it to at least ", sqlsize.MinPacket), follow: set(fmt.Sprint("max_allowed_packet = ", sqlsize.MinPacket)),
 		},
 		{name: "isolation", cause: set("TRANSACTION ISOLATION LEVEL READ UNCOMMITTED"), doctor: "set it to READ-COMMITTED", follow: set("TRANSACTION ISOLATION LEVEL READ COMMITTED")},
-		{name: "the log", cause: set("innodb_flush_log_at_trx_commit = 2"), doctor: "set it to 1: a power cut", follow: set("innodb_flush_log_at_trx_commit = 1")},
+		{name: "the log", cause: set("innodb_flush_log_at_trx_commit = 2"), doctor: "set it to 1: a crash", follow: set("innodb_flush_log_at_trx_commit = 1")},
 		{
 			name: "the log in memory", cause: set("innodb_flush_log_at_trx_commit = 0"),
 			refusal: "run SET GLOBAL innodb_flush_log_at_trx_commit = 1", follow: set("innodb_flush_log_at_trx_commit = 1"),
