@@ -47,7 +47,7 @@ var plantedBugs = []plantedBug{
 	{"an outage counts as an attempt", "attempts", "worker/internal/blame/blame.go", "case Unavailable(err) && !lostConnection:", "case Unavailable(err) && false:"},
 	{"the held keys are not read again when keys move", "order: m", "worker/order_held_keys.go", "if !slices.ContainsFunc(jobs,", "if true || !slices.ContainsFunc(jobs,"},
 	{"with many held keys, those of new deliveries are not read", "order: m", "worker/order_held_keys.go", " && !w.keys.held.IsPartial() {\n\t\treturn true", " {\n\t\treturn true"},
-	{"the worker doesn't read the key of the payload", "order: m|false warning", "worker/job.go", "\t\tj.message = w.describe(described.Strip(j.message))\n", "j.message = described.Strip(j.message)\n"},
+	{"the worker doesn't read the key of the payload", "order: m|false warning", "worker/job.go", "\t\tj.message = w.consumer.Describe(described.Strip(j.message))\n", "j.message = described.Strip(j.message)\n"},
 	{"only the first tenant of a batch is checked", "foreign", "attempt.go", "a.checkTenants(ctx, fresh)", "a.checkTenants(ctx, fresh[:1])"},
 	{"types are not compared", "early ack|lost", "envelope.go", "if typesCompare && !wasIgnored &&", "if false && typesCompare && !wasIgnored &&"},
 	{"origins are not compared", "early ack|lost", "envelope.go", "return inOrigin, hashesDiffer(e.origin, stored.origin)", "return inOrigin, false"},
