@@ -165,7 +165,10 @@ func addNearThePacket(s *site, _ *sql.DB) {
 	if err := s.answer("m-2", zeros(packet-4<<10)); err != nil {
 		s.Errorf("a result that fits: %v", err)
 	}
-	if err := s.add("m-1", append(several(30, packet/10), several(1, packet-4<<10)...)...); err != nil {
+
+	together := several(31, packet/10)
+	together[30].Payload = zeros(packet - 4<<10)
+	if err := s.add("m-1", together...); err != nil {
 		s.Errorf("messages that are too large only together: %v", err)
 	}
 }

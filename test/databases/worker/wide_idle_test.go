@@ -141,7 +141,7 @@ func TestTheStatementsOfAWideService(t *testing.T) {
 			budget{"counts", "GROUP BY reason", 40},
 			budget{"writes of minutes", `worker_minutes" AS m`, 4},
 			budget{"reviews of peers", `MAX\(minute`, 3},
-			budget{"reviews of risks", "synchronous_commit", 3},
+			budget{"reviews of risks", `'synchronous_commit'\) s WHERE`, 3},
 			budget{"pruning of links", "message_links", 1},
 			budget{"an idle minute", "", 600},
 		)
