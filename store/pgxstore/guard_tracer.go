@@ -53,7 +53,9 @@ func (g guardTracer) TraceQueryStart(ctx context.Context, conn *pgx.Conn, data p
 func (g guardTracer) TraceBatchStart(ctx context.Context, conn *pgx.Conn, data pgx.TraceBatchStartData) context.Context {
 	ctx = g.Tracer.TraceBatchStart(ctx, conn, data)
 	for _, queued := range data.Batch.QueuedQueries {
-		ctx = checkStatement(ctx, conn, queued.SQL)
+		if checked := checkStatement(ctx, conn, queued.SQL); checked.Err() != nil {
+			return checked
+		}
 	}
 	return ctx
 }
