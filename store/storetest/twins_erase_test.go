@@ -71,5 +71,5 @@ var eraseTwins = []twin{
 	eraseTwin(onlyDiscards, "erasing discards a pending message only if forced, and for good"),
 	eraseTwin(sparesOutbox, "erasing a row of the outbox lets its key go on"),
 	eraseTwin(ignoresAge, "old copies expire, and their entries stay"),
-	eraseTwin(expiresUnclear, "dead messages expire unless they may have taken effect or hold a key"),
+	eraseTwin(expiresUnclear, "dead messages expire unless they may have taken effect, or others wait behind them"),
 }

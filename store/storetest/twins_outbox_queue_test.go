@@ -173,6 +173,8 @@ var outboxQueueTwins = []twin{
 		})},
 	{"holds back a failed row alone", []string{heldKey, "outbox: a list passes over the rows of a held key"},
 		settles(func(s *outbox.Settled) { s.Hold = false })},
+	{"lets every dead row hold its key", []string{"outbox: a dead row that has let its key go on doesn't hold it later"},
+		settles(func(s *outbox.Settled) { s.Hold = s.Hold || s.Dead })},
 	{"counts no failed attempt", []string{heldKey, "outbox: a failed row without a key holds no other"},
 		settles(func(s *outbox.Settled) { s.Err = "" })},
 	{"tries again at once", []string{"outbox: a failed row without a key holds no other"},
