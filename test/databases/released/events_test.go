@@ -94,7 +94,7 @@ func TestClaimTxOnOlderTablesAsksForTheMigration(t *testing.T) {
 	})
 
 	tx := must.Get(s.db.BeginTx(t.Context(), nil))
-	defer tx.Rollback()
+	defer func() { _ = tx.Rollback() }() // it fails if the transaction has ended
 	_, overSQL := yekbar.ClaimTx(t.Context(), sqlstore.New(s.db, sqlstore.PostgreSQL, sqlstore.Config{}), tx, "events", m)
 
 	for _, err := range []error{overPgx, overSQL} {

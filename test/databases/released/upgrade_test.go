@@ -327,7 +327,7 @@ func TestMigrationPassesSlowHandlers(t *testing.T) {
 					if err != nil {
 						return // the load has ended
 					}
-					defer tx.Rollback()
+					defer func() { _ = tx.Rollback() }() // it fails if the transaction has ended
 					if _, err := tx.ExecContext(ctx, s.sql("SELECT 1 FROM {processed_messages}")); err == nil {
 						noteBegun()
 						wait.For(ctx, takes)

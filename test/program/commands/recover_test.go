@@ -122,7 +122,7 @@ func (s *till) loseAndRecover(args []string) {
 	ctx := s.t.Context()
 	source, err := s.broker.open(ctx) // creates the subscription
 	must.Succeed(s.t, err)
-	must.Succeed(s.t, source.Close(ctx))
+	must.Succeed(s.t, source.Close(ctx), s.store.Migrate(ctx))
 	stop := s.start()
 	s.order()
 	stop() // saves the positions
