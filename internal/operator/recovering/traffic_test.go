@@ -86,6 +86,9 @@ func TestRecoverFinishesInTraffic(t *testing.T) {
 // An unstampedSource tells neither its backlog nor the age of its messages, like that of RabbitMQ.
 type unstampedSource struct{ broker.Source }
 
+// Unwrap hides the other abilities on purpose.
+func (unstampedSource) Unwrap() any { return nil }
+
 func (s unstampedSource) Receive(ctx context.Context, limit int) ([]broker.Delivery, error) {
 	ds, err := s.Source.Receive(ctx, limit)
 	for i, d := range ds {
