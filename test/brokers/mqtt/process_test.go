@@ -26,6 +26,8 @@ type member struct {
 	lock *os.File
 }
 
+func (m *member) Unwrap() any { return m.Source }
+
 func (m *member) Close(ctx context.Context) error {
 	return errors.Join(m.Source.Close(ctx), m.lock.Close())
 }

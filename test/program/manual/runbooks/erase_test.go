@@ -28,9 +28,9 @@ func TestErase(t *testing.T) {
 	}
 	send("order-7")
 	awaitDead(t, w, 1)
+	page.Must("yekbar dead discard inventory order-7 --reason cancelled")
 	send("order-8")
 	awaitDead(t, w, 2)
-	page.Must("yekbar dead discard inventory order-7 --reason cancelled")
 	auditHasAddress := func() bool { return strings.Contains(page.Must("yekbar audit --json"), "ada@example.com") }
 	if !auditHasAddress() {
 		t.Error("the audit log has no copy of the discarded order")
