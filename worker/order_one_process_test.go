@@ -93,6 +93,41 @@ func TestTheLineOfAFailingMessageLetsOtherKeysIn(t *testing.T) {
 	})
 }
 
+func TestTheLineOfAMessageThatCannotBeParkedLetsOtherKeysIn(t *testing.T) {
+	for _, why := range []string{"too large", "no ID"} {
+		t.Run(why, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := newLab(t, nil)
+				var repaired atomic.Bool
+				var config yekbar.Config
+				if why == "no ID" {
+					config.ID = func(m *yekbar.Message) (source, id string, err error) {
+						if m.ID == "a-1" && !repaired.Load() {
+							return "", "", yekbar.RetryAfter(errBadPrice, time.Second)
+						}
+						return "", m.ID, nil
+					}
+				} else {
+					l.changeDatabase = func(d *database) {
+						d.refuseHold = func(*yekbar.HeldMessage) error { return yekbar.ErrTooLarge }
+					}
+				}
+
+				line := keyMessages("a", 100)
+				publish(t, l.broker, slices.Concat(line, keyMessages("b", 1))...)
+				l.start(failUntilRepaired("a-1", errBadPrice, &repaired), config, worker.Config{})
+				runFor(5 * time.Second)
+				l.expectKeyLog("a", "")
+				l.expectKeyLog("b", "b-1")
+
+				repaired.Store(true)
+				runFor(2 * time.Minute)
+				l.expectKeyLog("a", strings.Join(ids(line), " "))
+			})
+		})
+	}
+}
+
 func TestTheOnlyProcessKeepsItsKeysInAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, nil)

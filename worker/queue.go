@@ -28,6 +28,7 @@ type queue struct {
 	ready    []*job            // jobs that may run at once
 	suspects []*job            // jobs that may run when nothing else does
 	lines    map[string][]*job // by ordering key
+	stalled  map[string]bool   // keys whose first job waits for a retry, and can't be parked
 	behind   int               // how many followers are in no batch
 	running  int               // how many batches of take are not finished
 	alone    bool              // the running batch must stay alone
@@ -57,7 +58,7 @@ type batch struct {
 }
 
 func newQueue(shareKey bool) *queue {
-	q := &queue{shareKey: shareKey, lines: map[string][]*job{}}
+	q := &queue{shareKey: shareKey, lines: map[string][]*job{}, stalled: map[string]bool{}}
 	q.changed = sync.NewCond(&q.mu)
 	q.nearLimitChanged = sync.NewCond(&q.mu)
 	return q
@@ -217,6 +218,7 @@ func (q *queue) finish(b batch) (out []*job) {
 func (q *queue) retry(j *job) []*job {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	delete(q.stalled, j.key)
 	j.decision = untried
 	return q.move(j, nil)
 }
@@ -253,6 +255,9 @@ func (q *queue) move(j *job, out []*job) []*job {
 	// The job stays, and keeps its place in the line.
 	switch {
 	case j.decision.action == doRetryHere:
+		if j.key != "" && j.cannotBeParked() {
+			q.stalled[j.key] = true
+		}
 		out = append(out, j)
 	case j.nearLimit.Load():
 		q.addNearLimit(j)
@@ -359,6 +364,16 @@ func (q *queue) waitingBehind() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.behind
+}
+
+// waitingBehindStalled returns how many jobs wait for an earlier one that can't be parked.
+func (q *queue) waitingBehindStalled() (n int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for key := range q.stalled {
+		n += len(q.lines[key]) - 1
+	}
+	return n
 }
 
 // lineLength returns how many jobs a key has.

@@ -69,6 +69,10 @@ type Load struct {
 	Behind   int // they wait for another delivery of their key
 	TooLarge int // they wait because the database can't store them
 	Retrying int // they wait for their next attempt
+
+	// Stalled is the part of Behind that waits for a delivery that can't be parked. Such a line
+	// can't make way, so it never counts towards the prefetch: it would keep all other keys out.
+	Stalled int
 }
 
 // Active returns how many deliveries wait neither for their keys nor for room in the database.
@@ -77,7 +81,7 @@ func (l Load) Active() int { return l.Held - l.Behind - l.TooLarge }
 // Counted returns how many deliveries count towards the prefetch.
 func (r PrefetchRule) Counted(l Load) int {
 	if r.CountsLines {
-		return l.Active() + l.Behind
+		return l.Active() + l.Behind - l.Stalled
 	}
 	return l.Active()
 }
@@ -89,7 +93,7 @@ func (r PrefetchRule) Room(l Load, size int) int {
 	// Only active deliveries count towards that limit. All together have a wider one.
 	mostHeld := max(most, (1+behindFactor)*r.Prefetch)
 	if r.CountsLines {
-		mostHeld = max(most, r.LimitWhenIdle(l)) + l.TooLarge
+		mostHeld = max(most, r.LimitWhenIdle(l)) + l.TooLarge + min(l.Stalled, behindFactor*r.Prefetch)
 	}
 	byCount := min(most-l.Active(), mostHeld-l.Held)
 
