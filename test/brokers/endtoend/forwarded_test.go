@@ -177,7 +177,9 @@ func shown(m *yekbar.Message) string {
 	lines := make([]string, len(m.Header))
 	for i, f := range m.Header {
 		lines[i] = fmt.Sprintf("%s: %s", f.Name, strings.ReplaceAll(string(f.Value), m.ID, "ID"))
-		if strings.HasPrefix(f.Name, "webhook-") {
+
+		// These values are made of the ID, and don't show it.
+		if strings.HasPrefix(f.Name, "webhook-") || f.Name == "Nats-Msg-Id" {
 			lines[i] = f.Name
 		}
 	}
