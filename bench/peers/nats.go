@@ -71,10 +71,13 @@ func (q *natsQueue) publish(ctx context.Context, orders []order) error {
 func (q *natsQueue) publishAll(ctx context.Context, orders []order) error {
 	futures := make([]jetstream.PubAckFuture, len(orders))
 	for i, o := range orders {
+		header := nats.Header{idHeader: {o.ID}, "_watermill_message_uuid": {o.ID}}
+		if !o.keyless {
+			header.Set("ce-partitionkey", strconv.Itoa(o.Rows[0]))
+		}
+
 		var err error
-		futures[i], err = q.js.PublishMsgAsync(&nats.Msg{Subject: q.name, Data: o.payload(), Header: nats.Header{
-			idHeader: {o.ID}, "ce-partitionkey": {strconv.Itoa(o.Rows[0])}, "_watermill_message_uuid": {o.ID},
-		}})
+		futures[i], err = q.js.PublishMsgAsync(&nats.Msg{Subject: q.name, Data: o.payload(), Header: header})
 		if err != nil {
 			return fmt.Errorf("publish an order: %w", err)
 		}

@@ -17,6 +17,8 @@ type order struct {
 	Reads bool   `json:"reads,omitempty"` // see workload.reads
 	Sent  int64  `json:"sent"`            // nanoseconds since 1970; 0: it waited in the queue
 	Note  string `json:"note"`
+
+	keyless bool // see workload.keyless
 }
 
 var note = strings.Repeat("-", 170)

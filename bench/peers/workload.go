@@ -20,6 +20,8 @@ type workload struct {
 	each, among int
 	// reads makes the handler read its row before it writes.
 	reads bool
+	// keyless orders have no ordering key, so the orders of one row run at the same time.
+	keyless bool
 	// share is the most orders that a contestant gets, in per cent of --messages.
 	share int
 }
@@ -27,7 +29,7 @@ type workload struct {
 var workloads = []workload{
 	{name: "one", about: "one UPDATE of one of 10,000 rows", each: 1, among: rows, share: 400},
 	{name: "three", about: "three statements: SELECT FOR UPDATE, UPDATE, INSERT", each: 1, among: rows, reads: true, share: 100},
-	{name: "three-hot", about: "the same three statements, always for the same row", each: 1, among: 1, reads: true, share: 50},
+	{name: "three-hot", about: "the same three statements, always for the same row, without ordering keys", each: 1, among: 1, reads: true, keyless: true, share: 50},
 	{name: "contended", about: "two of 200 rows, the lower first", each: 2, among: 200, share: 100},
 	{name: "hot", about: "one UPDATE, always of the same row", each: 1, among: 1, share: 50},
 	{name: "twenty", about: "20 of 10,000 rows, the lowest first", each: 20, among: rows, share: 25},
@@ -48,7 +50,7 @@ func findWorkload(name string) (workload, error) {
 func (w workload) orders(prefix string, n int) []order {
 	all := make([]order, n)
 	for i := range all {
-		o := order{ID: fmt.Sprintf("%s-%d", prefix, i), Units: rand.IntN(1_000_000) + 1, Reads: w.reads, Note: note}
+		o := order{ID: fmt.Sprintf("%s-%d", prefix, i), Units: rand.IntN(1_000_000) + 1, Reads: w.reads, Note: note, keyless: w.keyless}
 		for len(o.Rows) < w.each {
 			if row := rand.IntN(w.among) + 1; !slices.Contains(o.Rows, row) {
 				o.Rows = append(o.Rows, row)
