@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270105081103-e6a0e08418f6
+	github.com/yekbar-go/yekbar v0.0.0-20270105151721-784e88b685b6
 	gorm.io/gorm v1.31.2
 )
 

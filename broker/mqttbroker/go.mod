@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/eclipse/paho.golang v0.23.0
-	github.com/yekbar-go/yekbar v0.0.0-20270105081103-e6a0e08418f6
+	github.com/yekbar-go/yekbar v0.0.0-20270105151721-784e88b685b6
 )
 
 require (
