@@ -80,8 +80,11 @@ func TestTheReleaseGoesOnDuringTheMigration(t *testing.T) {
 						if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && exit.ExitCode() == 1 {
 							err = nil
 						}
-						if err != nil || !strings.Contains(string(out), want) || strings.Contains(string(out), "GRANT SELECT") {
-							t.Errorf("yekbar %s: %v, want %q and no lack of rights in:\n%s", command, err, want, out)
+
+						// The user has no rights to the tables of versions 5 and 6, which the release knows.
+						wantGrant := command == "doctor" && c.version == 4 && d.Dialect != sqlstore.SQLite
+						if err != nil || !strings.Contains(string(out), want) || strings.Contains(string(out), "GRANT SELECT") != wantGrant {
+							t.Errorf("yekbar %s: %v, want %q, and a lack of rights (%v), in:\n%s", command, err, want, wantGrant, out)
 						}
 					}
 				})
