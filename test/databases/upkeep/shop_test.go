@@ -70,7 +70,7 @@ func startShop[Tx any](s *site, st yekbar.Store[Tx], exec func(context.Context, 
 			return err
 		}
 		return charge.Plan(ctx, tx, &yekbar.Message{Payload: m.Payload})
-	}, yekbar.Config{}, worker.Config{})
+	}, yekbar.Config{CheckTenant: anyTenant}, worker.Config{})
 
 	ctx, cancel := context.WithCancel(s.Context())
 	go func() {
@@ -166,3 +166,6 @@ func (s *site) sell(st store, ids ...string) {
 	p.stop()
 	s.wantTimes(1, ids...)
 }
+
+// anyTenant lets the shop run on one shard of Vitess, too.
+func anyTenant(context.Context, *yekbar.Message) error { return nil }
