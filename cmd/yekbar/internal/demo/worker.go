@@ -180,6 +180,9 @@ func consume(ctx context.Context, t *tables, source broker.Source, k *killSwitch
 	config := yekbar.Config{
 		ID:      s.id,
 		Timeout: attemptTimeout,
+
+		// The demo's tables are all in its one database, even if that is a shard of Vitess.
+		CheckTenant: func(context.Context, *yekbar.Message) error { return nil },
 	}
 	workerConfig := worker.Config{
 		Concurrency: concurrency,
