@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270105151721-784e88b685b6
+	github.com/yekbar-go/yekbar v0.0.0-20270105154148-aac8d19d3454
 	gorm.io/gorm v1.31.2
 )
 
