@@ -63,7 +63,7 @@ func runWallet(ctx context.Context, c walletConfig, _ <-chan string) error {
 	app := service.New(pgxstore.New(pool, pgxstore.Config{}), service.Config{})
 	source := service.OpenSource(ctx, app, natsbroker.OpenSource, c.Source)
 	app.Consume("wallet", source, yekbar.JSON(c.handler()), yekbar.Config{Timeout: c.Timeout}, worker.Config{
-		Order: worker.ByKey, SingleProcess: c.TrustsOrder, StartTimeout: c.Timeout,
+		Order: worker.ByKey, DeadKeys: worker.GoOn, SingleProcess: c.TrustsOrder, StartTimeout: c.Timeout,
 		Backoff: yekbar.Backoff{Min: 50 * time.Millisecond, Max: 200 * time.Millisecond}, ParkAfter: 40 * time.Millisecond,
 	})
 	subprocess.Say("running")
