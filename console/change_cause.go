@@ -16,7 +16,7 @@ import (
 func (v *visit) planCause() (planner, error) {
 	form := v.form
 	action := v.oneOf(form, "action", "replay", "discard", "due", "restore")
-	c := operate.Choice{Consumer: v.query.Get("of"), All: true, Cause: v.query.Get("cause"), Positions: v.positions()}
+	c := operate.Choice{Consumer: v.query.Get("of"), All: true, Cause: v.askedCause(), Positions: v.positions()}
 	c.HeldAs = v.oneOf(v.query, "held-as", reasons.Names()...)
 	pace, _ := strconv.Atoi(v.oneOf(form, "pace", "0", "5", "20")) // each of the three is valid
 	v.knownConsumer("of")

@@ -13,7 +13,7 @@ import (
 
 func TestASkippedCheckNeitherPassesNorFails(t *testing.T) {
 	l := newLab(t, Config{Checks: func(context.Context) []Finding {
-		return []Finding{{"a", "ok", "fine", ""}, {"b", "skipped", "no broker was asked", ""}}
+		return []Finding{{Check: "a", Level: "ok", Text: "fine"}, {Check: "b", Level: "skipped", Text: "no broker was asked"}}
 	}})
 	l.get("checks?wait=yes").says("1 of 1 pass", "Not checked")
 	l.get("./").says("Nothing needs a person")
@@ -23,7 +23,7 @@ func TestChecksThatRanOutOfTimeGiveNoAllClear(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, Config{Checks: func(ctx context.Context) []Finding {
 			<-ctx.Done()
-			return []Finding{{"a", "ok", "fine", ""}}
+			return []Finding{{Check: "a", Level: "ok", Text: "fine"}}
 		}})
 		l.get("checks?wait=yes")
 		l.get("./").says("Some figures are missing")
@@ -35,7 +35,7 @@ func TestALongReadTimeoutAlsoHoldsForTheChecks(t *testing.T) {
 		l := newLab(t, Config{})
 		l.serve(l.store, Config{ReadTimeout: time.Minute, Checks: func(ctx context.Context) []Finding {
 			wait.For(ctx, 50*time.Second)
-			return []Finding{{"a", "ok", "fine", ""}}
+			return []Finding{{Check: "a", Level: "ok", Text: "fine"}}
 		}})
 		l.get("checks?wait=yes").says("1 of 1 pass").lacks("in time")
 	})

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
@@ -31,7 +32,8 @@ import (
 //  4. The route reads the database through reads.go. There, viewers share results, and take turns
 //     with two connections.
 //  5. The route fills a struct, and render.go executes a file of templates/ with it. markup.go
-//     and chart.go make pieces of HTML, and language.go translates with persian.txt.
+//     and chart.go make pieces of HTML, and language.go translates with persian.txt. fault.go
+//     writes errors, whose texts not every user may see.
 //  6. If the route returns an error, refusal.go makes a page of it.
 //
 // A form that changes something goes to change.go. That file checks the user's rights, gets a plan
@@ -41,7 +43,7 @@ import (
 // # The pages
 //
 //	overview.go, needs*.go             the overview, and the page of one consumer
-//	failures.go                        dead, parked and discarded messages, by cause
+//	failures.go, cause_name.go         dead, parked and discarded messages, by cause
 //	replay.go                          the progress of a replay
 //	message.go, story.go, payload.go   one message
 //	lists.go                           effects, outbox, checks and audit log
@@ -79,7 +81,7 @@ func New(store any, c Config) (http.Handler, error) {
 	if c.Checks == nil {
 		c.Checks = func(ctx context.Context) (all []Finding) {
 			for _, f := range doctor.Examine(ctx, doctor.Patient{Store: store}) {
-				all = append(all, Finding{f.Check, string(f.Level), f.Text, f.Mend})
+				all = append(all, Finding{Check: f.Check, Level: string(f.Level), Text: f.Text, Summary: f.Summary, Mend: f.Mend})
 			}
 			return all
 		}
@@ -93,6 +95,8 @@ type console struct {
 	reads   *reads
 	origins http.CrossOriginProtection
 	hangs   hang.Watch
+
+	installation atomic.Pointer[string] // its ID; nil until it is read
 }
 
 // A route answers requests whose path ends with its name.

@@ -239,7 +239,7 @@ func TestSlowChecksDontHoldAPageUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, Config{Checks: func(context.Context) []Finding {
 			later(3 * time.Second)
-			return []Finding{{"a", "ok", "fine", ""}, {"b", "problem", "commits are not durable", "switch fsync on"}}
+			return []Finding{{Check: "a", Level: "ok", Text: "fine"}, {Check: "b", Level: "problem", Text: "commits are not durable", Mend: "switch fsync on"}}
 		}})
 		l.get("./").says("Nothing needs a person so far", "The checks are running")
 		l.get("checks").says("The checks are running")

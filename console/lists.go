@@ -8,7 +8,6 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
-	"github.com/yekbar-go/yekbar/internal/records/errortext"
 )
 
 // This file has the pages that show a list of a command: effects, outbox, audit and doctor.
@@ -182,12 +181,7 @@ func (v *visit) newChecks(wait time.Duration) checksPage {
 			p.Passed++
 		}
 
-		// A finding may quote data. Without the right to see data, the user gets only its pattern.
-		text := template.HTML(escape(f.Text))
-		if f.Level != "ok" && !v.user.SeeData {
-			text = gaps(template.HTML(escape(errortext.Pattern(f.Text))))
-		}
-		p.All = append(p.All, check{f, english(text)})
+		p.All = append(p.All, check{f, v.findingText(f)})
 	}
 
 	badness := func(c check) int { return slices.Index([]string{"ok", "skipped", "warning", "problem"}, c.Level) }
@@ -196,6 +190,17 @@ func (v *visit) newChecks(wait time.Duration) checksPage {
 		p.Worst = &p.All[0]
 	}
 	return p
+}
+
+// findingText returns what this user may see of a finding. One that has not passed may quote an error.
+func (v *visit) findingText(f Finding) template.HTML {
+	switch {
+	case f.Level == "ok" || v.user.SeeData:
+		return english(template.HTML(escape(f.Text)))
+	case f.Summary != "":
+		return english(template.HTML(escape(f.Summary)))
+	}
+	return v.t("Text hidden")
 }
 
 func (v *visit) checks() error {

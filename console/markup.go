@@ -7,8 +7,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
-	"github.com/yekbar-go/yekbar/internal/records/errortext"
-	"github.com/yekbar-go/yekbar/internal/text/plain"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
@@ -41,19 +39,9 @@ func short(id string) string {
 	return id
 }
 
-// pattern writes an error whose differing parts are hidden already.
-func pattern(text string) template.HTML { return gaps(code(text)) }
-
-func gaps(text template.HTML) template.HTML {
-	return template.HTML(strings.ReplaceAll(string(text), "…", `<span class="gap">…</span>`))
-}
-
-// fault writes an error as this user may see it. Every error on a page comes through here.
-func (v *visit) fault(text string) template.HTML {
-	if v.user.SeeData {
-		return code(plain.Unstamped(text))
-	}
-	return pattern(errortext.Pattern(text))
+// pattern writes a result of errortext.Pattern.
+func pattern(text string) template.HTML {
+	return template.HTML(strings.ReplaceAll(string(code(text)), "…", `<span class="gap">…</span>`))
 }
 
 func (v *visit) command(c operate.Command) template.HTML {

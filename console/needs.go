@@ -272,7 +272,7 @@ func (v *visit) deadNeed(total count, dead operate.Failures, replays []operate.B
 		mayBeMore := slices.Contains(dead.Cut, largest.Consumer)
 		n.Title = v.t("{0} messages are dead, {1} of them from one cause", total, count{size, mayBeMore})
 	}
-	n.Text = v.t("{0} in {1}. The last one died {2} ago.", v.causeName(largest), largest.Consumer, v.age(newest(largest.Messages)))
+	n.Text = v.t("{0} in {1}. The last one died {2} ago.", v.groupName(largest), largest.Consumer, v.age(newest(largest.Messages)))
 
 	replay := lastReplay(largest, replays)
 	if replay == nil {

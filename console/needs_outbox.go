@@ -3,11 +3,10 @@ package console
 import (
 	"html/template"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/records/errorkind"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -55,7 +54,7 @@ func (v *visit) waitingOutboxNeeds(p overviewPage, causes []*operate.Cause) []ne
 		}}
 	}
 
-	if unrouted := v.outboxError(causes, outbox.Waiting, broker.ErrUnroutable.Error()); unrouted != "" {
+	if unrouted := v.outboxError(causes, outbox.Waiting, errorkind.Unroutable); unrouted != "" {
 		return []need{{
 			rank: rankDead, Class: "wait", Icon: "mail",
 			Title:  v.t("Messages of the outbox have no route"),
@@ -88,10 +87,12 @@ func (v *visit) outboxCauses(p overviewPage) []*operate.Cause {
 	return read(v, usual, v.op.OutboxCauses, "outbox causes")().Value
 }
 
-// outboxError returns a sentence to append about the most frequent cause that fits, or nothing.
-func (v *visit) outboxError(causes []*operate.Cause, state outbox.State, containing string) template.HTML {
+// outboxError returns a sentence to append about the most frequent cause in a state, or nothing. It
+// takes only a cause of this kind; "": of any.
+func (v *visit) outboxError(causes []*operate.Cause, state outbox.State, kind errorkind.Kind) template.HTML {
 	for _, c := range causes {
-		if c.HeldAs == string(state) && strings.Contains(c.Error, containing) {
+		hasKind := kind == "" || errorkind.Stored(c.Newest).Kind == kind
+		if c.HeldAs == string(state) && hasKind {
 			return " " + v.t("Last error for the topic {0}: {1}", code(short(c.Topic)), v.fault(c.Newest))
 		}
 	}

@@ -27,7 +27,7 @@ var templates = sync.Pool{New: func() any {
 func (v *visit) functions() template.FuncMap {
 	return template.FuncMap{
 		"t": v.t, "s": v.s, "num": v.num, "duration": v.duration, "age": v.age, "clock": v.clock, "clockAs": v.clockAs,
-		"code": code, "icon": icon, "link": link, "short": short, "pattern": pattern, "fault": v.fault, "reason": v.reason, "slowTenants": v.slowTenants,
+		"code": code, "icon": icon, "link": link, "short": short, "causeName": v.causeName, "causeToken": v.causeToken, "fault": v.fault, "reason": v.reason, "slowTenants": v.slowTenants,
 		"href": href, "here": v.here, "command": v.command, "run": operate.Run, "missing": v.missing, "lacking": lacking,
 		"state": func(name any) template.HTML { return v.state(fmt.Sprint(name)) },
 		"param": v.query.Get, "action": v.actionName,

@@ -178,7 +178,7 @@ func TestASecretNeverReachesAViewerWithoutTheRight(t *testing.T) {
 		}
 	}
 	l.get("failures?error=open").want(http.StatusForbidden)
-	l.get("message?id=json").says(`"order": 7`, `"names": [ •••••• ]`, "the customer … is not known")
+	l.get("message?id=json").says(`"order": 7`, `"names": [ •••••• ]`, "Text hidden").lacks("is not known")
 }
 
 // noAudit is a store whose audit log takes no more entries.

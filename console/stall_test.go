@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/records/errortext"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -45,7 +46,7 @@ func TestASelfPauseShowsTheHandlersError(t *testing.T) {
 			l.user = reader
 			l.get(address).says("Paused itself", `load card: no owner "ann-secret"`)
 			l.user = viewer
-			l.get(address).says("load card: no owner").lacks("ann-secret")
+			l.get(address).says("Paused itself", "Text hidden").lacks("load card", "ann-secret")
 		}
 	})
 }
@@ -99,7 +100,6 @@ func TestTheChecksReportAStall(t *testing.T) {
 func TestTheOverviewShowsFailuresWithoutADeadMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, Config{})
-		l.user = viewer
 		l.perform(0, effect.Config{}, nil)
 		park := func(id, failure string) {
 			l.hold(yekbar.HeldMessage{Consumer: "charge", MessageID: id, State: yekbar.StateParked, Reason: yekbar.ReasonDelayed, Errors: []string{failure}})
@@ -107,10 +107,10 @@ func TestTheOverviewShowsFailuresWithoutADeadMessage(t *testing.T) {
 		}
 		park("1", "not yet")
 		l.get("").lacks("not yet")
-		park("2", yekbar.ErrEnvironment.Error()+": no such column: emial")
+		park("2", errortext.Stamped(fmt.Errorf("%w: no such column: emial", yekbar.ErrEnvironment), nil, ""))
 		park("3", "not yet")
 		l.undeliverable(yekbar.Message{ID: "4", Topic: "ordres"}, "no queue for ann@customer.example")
-		l.get("").says("don’t fit the database", "emial", "ordres", "no queue for").lacks("ann@")
+		l.get("").says("don’t fit the database", "emial", "ordres", "no queue for")
 		l.get("checks?wait=yes").says("messages wait", "emial")
 	})
 }

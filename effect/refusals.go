@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/parts/callerror"
+	"github.com/yekbar-go/yekbar/internal/records/errorkind"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
 	"github.com/yekbar-go/yekbar/internal/run/mark"
 )
@@ -31,12 +32,16 @@ func describe(err error, status int) error {
 	alert, isAlert := remoteAlert(err)
 	switch reply := replyOf(err); {
 	case isAlert:
+		err = errorkind.With(err, errorkind.TLS, 0)
 		return minutes.WithKind(err, "the server sends "+alert.Error())
 	case errors.As(err, new(*tls.CertificateVerificationError)):
+		err = errorkind.With(err, errorkind.TLS, 0)
 		return minutes.WithKind(err, "the server's certificate is not valid")
 	case reply.Code > 0:
+		err = errorkind.With(err, errorkind.SMTP, reply.Code)
 		return minutes.WithKind(err, strings.TrimSpace(fmt.Sprintf("SMTP %d %s", reply.Code, statusCode.FindString(reply.Msg))))
 	case status >= 300:
+		err = errorkind.With(err, errorkind.HTTP, status)
 		return minutes.WithKind(err, fmt.Sprintf("HTTP %d %s", status, http.StatusText(status)))
 	}
 	return err

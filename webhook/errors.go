@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/records/errorkind"
 	"github.com/yekbar-go/yekbar/internal/text/retryafter"
 )
 
@@ -93,15 +94,16 @@ func (p *Publisher) answerError(m *yekbar.Message, host string, answer *http.Res
 		e.is = append(e.is, status.is)
 	}
 
+	err := errorkind.With(e, errorkind.HTTP, answer.StatusCode)
 	switch status.meaning {
 	case outage:
 		e.is = append(e.is, broker.ErrOutage)
 	case permanent:
-		return yekbar.Permanent(e)
+		return yekbar.Permanent(err)
 	}
 
 	if pause > 0 {
-		return yekbar.RetryAfter(e, pause)
+		return yekbar.RetryAfter(err, pause)
 	}
-	return e
+	return err
 }

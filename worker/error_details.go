@@ -64,7 +64,7 @@ func withPlace(s stack.Stack, err error) error {
 	if len(s) == 0 {
 		return err
 	}
-	return fmt.Errorf("%s: %w", s.Place(), err)
+	return stack.WithPlace(fmt.Errorf("%s: %w", s.Place(), err), s.Place())
 }
 
 // Stamped implements handling.Watcher.

@@ -205,7 +205,7 @@ func (f *checkedBrokerFlags) checks(d *database.Database, store any, b *brokers.
 		defer cancel()
 
 		for _, found := range findingsOf(ctx, d, f.patient(asking, store, b)) {
-			all = append(all, console.Finding{Check: found.Check, Level: string(found.Level), Text: found.Text, Mend: found.Mend})
+			all = append(all, console.Finding{Check: found.Check, Level: string(found.Level), Text: found.Text, Summary: found.Summary, Mend: found.Mend})
 		}
 		return all
 	}

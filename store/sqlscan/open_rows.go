@@ -16,10 +16,12 @@ var ErrOpenRows = errors.New("rows are still open")
 // These come from runtime.Callers in the query that opened the rows, and may be nil.
 func OpenRows(callers []uintptr) error {
 	place := stack.OfCallers(callers).HandlersPlace()
+	var at string
 	if place != "" {
-		place = " at " + place
+		at = " at " + place
 	}
-	return fmt.Errorf("%w%s; close rows and batch results, and scan each QueryRow, before the next statement and before the handler returns", ErrOpenRows, place)
+	err := fmt.Errorf("%w%s; close rows and batch results, and scan each QueryRow, before the next statement and before the handler returns", ErrOpenRows, at)
+	return stack.WithPlace(err, place)
 }
 
 // WithOpenRows returns the error of a handler that has met the error open, and may have

@@ -7,7 +7,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
-	"github.com/yekbar-go/yekbar/internal/records/errortext"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
@@ -63,10 +62,10 @@ func (e *examination) progress(o *operate.Operator, all []*operate.Consumer) {
 		see := "yekbar parked list " + words.ShellQuote(c.Name)
 		if unfit, _ := o.Unfit(e.ctx, c); unfit != "" {
 			e.add("consumers", Warning, "correct the handler or the database, and they go on by themselves; see "+see,
-				"%s: messages wait: %s", c.Name, errortext.Pattern(unfit))
+				"%s: messages wait: %s", c.Name, storedError(unfit))
 		} else if recent != nil && recent.Stall(c) != nil {
 			last, _ := o.LastError(e.ctx, c.Name)
-			e.add("consumers", Warning, "remove the cause; see "+see, "%s makes no progress: %s", c.Name, cmp.Or(errortext.Pattern(last), "its attempts fail"))
+			e.add("consumers", Warning, "remove the cause; see "+see, "%s makes no progress: %s", c.Name, storedError(cmp.Or(last, "its attempts fail")))
 		}
 	}
 }

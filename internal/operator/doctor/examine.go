@@ -100,8 +100,9 @@ type examination struct {
 	pausedFor time.Duration // of Broker.Consumer
 }
 
+// add adds a finding. Pass an error as an error or a storedError, so that the summary leaves out its text.
 func (e *examination) add(check string, level Level, mend, format string, args ...any) {
-	e.findings = append(e.findings, Finding{check, level, fmt.Sprintf(format, args...), mend})
+	e.findings = append(e.findings, Finding{check, level, fmt.Sprintf(format, args...), mend, summarize(format, args)})
 }
 
 func (e *examination) ok(check, format string, args ...any) { e.add(check, OK, "", format, args...) }

@@ -17,6 +17,8 @@ type Finding struct {
 	Level Level  `json:"level"`
 	Text  string `json:"text"`
 	Mend  string `json:"mend,omitempty"` // how to fix it; "" if the level is OK
+	// Summary is Text without the texts of errors, for people who may not see data.
+	Summary string `json:"-"`
 }
 
 // Findings are the results of all checks.

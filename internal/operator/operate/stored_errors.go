@@ -11,7 +11,7 @@ import (
 )
 
 // A stored error ends with a plain.Stamp. Fields for JSON have the text alone. The others keep
-// the stamp, because errortext needs it to hide a message's data.
+// the stamp, because errortext and errorkind need it.
 
 // An ErrorStamp says when an error happened. Errors of earlier releases have an empty one.
 type ErrorStamp struct {

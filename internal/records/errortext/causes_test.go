@@ -103,8 +103,7 @@ func TestValuesAreKnownFromTheirMessage(t *testing.T) {
 		{"\x0a\x03ann\x10\x07", "no customer ann", "no customer …"},
 		{`{"a": "ann"}`, `ERROR: column "ann" does not exist (SQLSTATE 42703)`, `ERROR: column "…" does not exist (SQLSTATE 42703)`},
 		{`{"code": "summer_sale"}`, `bad order {"code": "summer_sale"}`, "bad order {…}"},
-		{`"Q"`, strings.Repeat("Q is ", maxMatches), "…"},
-		// A value that the handler has changed is hidden only by quotes, as docs/runbooks/console.md says.
+		// A value that the handler has changed is known only by its quotes.
 		{`{"name": "Ann"}`, "no customer ann", ""},
 		{`{"name": "Ann"}`, `no customer "ann"`, "no customer …"},
 		// These words are in the message by chance.

@@ -13,23 +13,24 @@ import (
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/records/errorkind"
+	"github.com/yekbar-go/yekbar/internal/text/jsonscan"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
 
 const (
 	// maxSearched is how many bytes of a payload are compared with an error.
 	maxSearched = 256 << 10
-	// maxMatches limits the work. An error that matches its message more often is data as a whole.
+	// maxMatches limits the work.
 	maxMatches = 1000
-	// maxInBase64 limits the strings of JSON that are decoded. Many IDs are valid base64 too.
-	maxInBase64 = 100
 )
 
-// Stamped returns the text to store for an error that has just happened. Its stamp also says
-// where the text has data of m, which may be nil.
+// Stamped returns the text to store for an error that has just happened. Its stamp has the error's
+// facts, and says where the text has values of m, which may be nil.
 func Stamped(err error, m *yekbar.Message, release string) string {
 	text := plain.CutForStamp(err.Error())
-	stamp := plain.Stamp{At: time.Now(), Release: release}
+	facts := errorkind.Of(err)
+	stamp := plain.Stamp{At: time.Now(), Release: release, Kind: string(facts.Kind), Code: facts.Code, Place: facts.Place}
 	if m == nil {
 		return stamp.On(text)
 	}
@@ -43,13 +44,11 @@ func Stamped(err error, m *yekbar.Message, release string) string {
 
 // A search finds the texts of a message in an error.
 type search struct {
-	text      string
-	shaped    []plain.Span // these values need no note, because their shape shows them
-	found     []plain.Span
-	tried     map[[2]string]bool // fields and their values
-	matches   int
-	inBase64  int // how many strings of JSON were decoded
-	encodings int // how many calls of findEncoded are running
+	text    string
+	shaped  []plain.Span // these values need no note, because their shape shows them
+	found   []plain.Span
+	tried   map[[2]string]bool // fields and their values
+	matches int
 }
 
 func findData(text string, m *yekbar.Message) []plain.Span {
@@ -60,10 +59,7 @@ func findData(text string, m *yekbar.Message) []plain.Span {
 	for _, h := range m.Header {
 		s.find(h.Name, string(h.Value))
 	}
-	s.findEncoded(m.Payload)
-	if s.matches == maxMatches {
-		return []plain.Span{{End: len(text)}}
-	}
+	s.findPayload(jsonscan.Unframe(m.Payload[:min(len(m.Payload), maxSearched)]))
 	return join(text, s.found)
 }
 
@@ -94,11 +90,6 @@ func (s *search) findPayload(payload []byte) {
 			s.findPayload([]byte(text))
 		case strings.Contains(s.text, strings.TrimSpace(text)):
 			s.find(strings.Join(fields[max(0, len(fields)-3):], " "), text)
-		default:
-			if content := fromBase64(text); content != nil && s.inBase64 < maxInBase64 {
-				s.inBase64++
-				s.findEncoded(content)
-			}
 		}
 	}
 	separates := func(c rune) bool {

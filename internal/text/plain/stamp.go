@@ -7,9 +7,10 @@ import (
 	"time"
 )
 
-// A Stamp says when an error happened. It is stored at the end of the error's text:
+// A Stamp says when an error happened, and what is known about it. It is stored at the end of the error's text:
 //
 //	no customer Ann [2026-12-31T09:14:32.000Z, data 3-0, release "v1.4.0"]
+//	... [2026-12-31T09:14:33.000Z, kind database, code 23505, place shop.add (shop.go:7)]
 //
 // A column would lose track of the errors, because earlier releases add, drop and copy them.
 type Stamp struct {
@@ -18,6 +19,8 @@ type Stamp struct {
 	// Data has the parts of the text that come from the message, in their order. They are
 	// stored as distances from the text's end, so that a reader may cut off a prefix first.
 	Data []Span
+	// Kind, Code and Place are the facts of package errorkind. They have no comma and no bracket.
+	Kind, Code, Place string
 }
 
 // A Span is the part text[Begin:End] of a text.
@@ -25,8 +28,10 @@ type Span struct{ Begin, End int }
 
 const (
 	stampTime = "2006-01-02T15:04:05.000Z"
-	// maxStamp has room for maxSpans and a release of maxRelease bytes that are all escaped.
-	maxStamp   = 1 << 10
+	// MaxPlace is the greatest length of Stamp.Place.
+	MaxPlace = 300
+	// maxStamp has room for maxSpans, the facts, and a release of maxRelease bytes that are all escaped.
+	maxStamp   = 1<<10 + MaxPlace
 	maxSpans   = 32
 	maxRelease = 128
 )
@@ -45,6 +50,11 @@ func (s Stamp) On(text string) string {
 			part.End = s.Data[len(s.Data)-1].End
 		}
 		b = fmt.Appendf(b, " %d-%d", len(text)-part.Begin, len(text)-part.End)
+	}
+	for _, fact := range [][2]string{{"kind", s.Kind}, {"code", s.Code}, {"place", s.Place}} {
+		if fact[1] != "" {
+			b = fmt.Appendf(b, ", %s %s", fact[0], fact[1])
+		}
 	}
 	if s.Release != "" {
 		quoted := strconv.Quote(s.Release[:min(len(s.Release), maxRelease)])
@@ -72,6 +82,9 @@ func Unstamp(stored string) (text string, s Stamp) {
 	if hasRelease {
 		s.Release, err = strconv.Unquote(release)
 	}
+	data, s.Place, _ = strings.Cut(data, ", place ")
+	data, s.Code, _ = strings.Cut(data, ", code ")
+	data, s.Kind, _ = strings.Cut(data, ", kind ")
 	if data != "" {
 		s.Data, ok = readSpans(strings.TrimPrefix(data, ", data "), len(text))
 	}
