@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/run/mark"
 	"github.com/yekbar-go/yekbar/internal/run/standstill"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
@@ -36,7 +37,8 @@ const (
 func (r *Relay) Health() error {
 	var errs []error
 	for _, p := range r.health.problems(time.Now()) {
-		errs = append(errs, fmt.Errorf("yekbar/outbox: relay %s: %s: %w", r.config.Name, p.summary, plain.Error(p.cause)))
+		summary := fmt.Sprintf("yekbar/outbox: relay %s: %s", r.config.Name, p.summary)
+		errs = append(errs, mark.WithSummary(summary, fmt.Errorf("%s: %w", summary, plain.Error(p.cause))))
 	}
 	return errors.Join(errs...)
 }
@@ -47,7 +49,7 @@ func (r *Relay) Prepared() <-chan struct{} { return r.prepared }
 
 // A problem is a reason why the relay is unhealthy.
 type problem struct {
-	summary string // it is stored in the database, so it has no names or addresses
+	summary string // it is stored in the database and shown by probes, so it has no names or addresses
 	cause   error
 }
 

@@ -22,6 +22,7 @@ import (
 //
 // Use it for alerts, and [Service.Ready] for probes. Health also fails while one destination of
 // the relay is down, such as a partner's webhook, and a probe would then take every process away.
+// And its text quotes the errors of handlers, brokers and drivers, as the log does.
 func (s *Service[Tx]) Health() error {
 	errs := []error{s.checks.problem(), s.publishersProblem()}
 	for _, w := range s.workers {
@@ -34,11 +35,13 @@ func (s *Service[Tx]) Health() error {
 }
 
 // Ready is the answer of /readyz, for a probe of your own: see ServeProbes. It leaves out the
-// relay's Health, because one destination that is down would stop every rollout. It may be
-// called while Run runs.
-func (s *Service[Tx]) Ready() error {
+// relay's Health, because one destination that is down would stop every rollout. Its text names
+// only the parts and the kinds of their problems. It may be called while Run runs.
+func (s *Service[Tx]) Ready() error { return mark.Summarize(s.whyNotReady()) }
+
+func (s *Service[Tx]) whyNotReady() error {
 	if !s.started.Load() || s.running.Err() != nil {
-		return errors.New("yekbar/service: the service has not started, or is stopping")
+		return mark.OwnSummary(errors.New("yekbar/service: the service has not started, or is stopping"))
 	}
 	if err := s.databaseChecked(); err != nil {
 		return err
@@ -60,7 +63,8 @@ func (s *Service[Tx]) Ready() error {
 // databaseChecked returns nil once the checks of all parts but the workers have passed.
 func (s *Service[Tx]) databaseChecked() error {
 	if !s.checks.passed.Load() {
-		return errors.Join(fmt.Errorf("yekbar/service: %w", mark.ErrStarting), s.checks.problem())
+		starting := fmt.Errorf("yekbar/service: %w", mark.ErrStarting)
+		return errors.Join(mark.OwnSummary(starting), s.checks.problem())
 	}
 	if s.relay == nil {
 		return nil
@@ -69,7 +73,8 @@ func (s *Service[Tx]) databaseChecked() error {
 	case <-s.relay.Prepared():
 		return nil
 	default:
-		return errors.Join(fmt.Errorf("yekbar/service: the relay: %w", mark.ErrStarting), s.relay.Health())
+		starting := fmt.Errorf("yekbar/service: the relay: %w", mark.ErrStarting)
+		return errors.Join(mark.OwnSummary(starting), s.relay.Health())
 	}
 }
 
@@ -116,7 +121,8 @@ func (s *Service[Tx]) publishersProblem() error {
 	var errs []error
 	for _, p := range s.latePublishers {
 		if err := p.Problem(); err != nil {
-			errs = append(errs, fmt.Errorf("yekbar/service: a publisher: %w", err))
+			problem := fmt.Errorf("yekbar/service: a publisher: %w", err)
+			errs = append(errs, mark.WithSummary("yekbar/service: a publisher: "+late.NotConnected, problem))
 		}
 	}
 	return errors.Join(errs...)
@@ -170,7 +176,8 @@ func (c *startChecks) try(ctx context.Context, check func(context.Context) error
 
 func (c *startChecks) problem() error {
 	if err := c.failure.Load(); err != nil {
-		return fmt.Errorf("yekbar/service: the check of the database: %w", *err)
+		problem := fmt.Errorf("yekbar/service: the check of the database: %w", *err)
+		return mark.WithSummary("yekbar/service: the check of the database fails", problem)
 	}
 	return nil
 }

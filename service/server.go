@@ -19,17 +19,18 @@ func (s *Service[Tx]) Serve(h *http.Server) { s.serve(requests, h) }
 // ServeProbes is Serve for a server that stops last, and answers these paths:
 //
 //	/livez    200, because a restart repairs neither a database nor a broker
-//	/healthz  503 with the text of Health, or 200
+//	/healthz  503 while Health fails
 //	/readyz   503 until the checks of the start have passed, while a worker is unhealthy,
 //	          and during the shutdown
 //
 // If the service has a server of Serve, or Config.HasAPI, /readyz ignores unhealthy workers, and
 // doesn't wait for a broker that is down. The outbox still takes messages, so your API must stay.
 //
+// A 503 names the part and the kind of each problem. The error itself is in the log.
+//
 // h.Handler gets all other paths, such as those of metrics and the console. It may be nil.
-// Keep this port private, because the text of Health can quote a handler's error.
 func (s *Service[Tx]) ServeProbes(h *http.Server) {
-	mux := health.Mux(s.Health, s.Ready, error.Error)
+	mux := health.Mux(s.Health, s.Ready)
 	if h.Handler != nil {
 		mux.Handle("/", h.Handler)
 	}

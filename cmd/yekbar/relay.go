@@ -39,7 +39,7 @@ type relayCommand struct {
 	Grace       time.Duration `placeholder:"TIME" help:"When the relay is stopped, finish the messages being sent within this time. Default: 20s."`
 	NoMinutes   bool          `help:"Write no figures for yekbar status and the console. Default: write them every 15s."`
 	Wait        bool          `help:"Start although the database or a broker is down, and connect when it answers. A malformed URL or a refused password still ends the program. Default: end with status 4."`
-	Probes      string        `placeholder:"HOST:PORT" help:"Answer /livez, /readyz (it has reached the database and all brokers once) and /healthz (its present problems) at this private address."`
+	Probes      string        `placeholder:"HOST:PORT" help:"Answer /livez, /readyz (it has reached the database and all brokers once) and /healthz (its present problems) at this address."`
 	JSON        bool          `name:"json" help:"Log JSON objects, one per line, instead of text."`
 }
 
@@ -82,8 +82,8 @@ func (c *relayCommand) Run(p *program) (err error) {
 	}
 	shown := progress.New(p.stderr, terminal.Columns(p.stderr))
 	defer shown.End()
-	probes := &relayProbes{destinations: destinations, clean: func(err error) error { return destinations.clean(d.Clean(err)) }}
-	log := relayLogger(shown, c.JSON, probes.clean)
+	probes := &relayProbes{destinations: destinations}
+	log := relayLogger(shown, c.JSON, func(err error) error { return destinations.clean(d.Clean(err)) })
 	if c.Probes != "" {
 		stop, listenErr := probes.serve(c.Probes, log)
 		if listenErr != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
 	"github.com/yekbar-go/yekbar/internal/parts/late"
+	"github.com/yekbar-go/yekbar/internal/run/mark"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/outbox"
 )
@@ -115,7 +116,8 @@ func (all relayDestinations) problem() error {
 	var errs []error
 	for _, d := range all {
 		if p, ok := d.publisher.(*late.Publisher); ok {
-			errs = append(errs, p.Problem())
+			summary := "yekbar relay: the destination of " + all.topics(d) + ": " + late.NotConnected
+			errs = append(errs, mark.WithSummary(summary, p.Problem()))
 		}
 	}
 	return errors.Join(errs...)

@@ -8,7 +8,6 @@ import (
 	"net"
 	"sync/atomic"
 
-	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/web"
 	"github.com/yekbar-go/yekbar/internal/parts/health"
 	"github.com/yekbar-go/yekbar/internal/run/mark"
@@ -16,10 +15,11 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
+var errRelayStarting = mark.OwnSummary(fmt.Errorf("yekbar relay: %w", mark.ErrStarting))
+
 // relayProbes answer as those of a service without an API do.
 type relayProbes struct {
 	destinations relayDestinations
-	clean        func(error) error
 	relay        atomic.Pointer[outbox.Relay] // nil until the database has answered
 }
 
@@ -29,7 +29,7 @@ func (p *relayProbes) serve(address string, log *slog.Logger) (stop func() error
 	if err != nil {
 		return nil, fmt.Errorf("--probes: %w; use a free HOST:PORT", err)
 	}
-	mux := health.Mux(p.health, p.ready, func(err error) string { return database.Mask(p.clean(err).Error()) })
+	mux := health.Mux(p.health, p.ready)
 	log.Info("listening", "address", l.Addr().String())
 
 	var served error
@@ -46,7 +46,7 @@ func (p *relayProbes) health() error {
 	if relay := p.relay.Load(); relay != nil {
 		return errors.Join(p.destinations.problem(), relay.Health())
 	}
-	return mark.ErrStarting
+	return errRelayStarting
 }
 
 func (p *relayProbes) ready() error {
@@ -57,5 +57,5 @@ func (p *relayProbes) ready() error {
 		default:
 		}
 	}
-	return mark.ErrStarting
+	return errRelayStarting
 }

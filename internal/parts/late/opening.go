@@ -148,12 +148,15 @@ func (o *opening[T]) connect(ctx context.Context) {
 	o.opened, o.err = opened, notOpen(err)
 }
 
+// NotConnected begins the problem of a source or a publisher that is not open.
+const NotConnected = "not connected since the start"
+
 // notOpen keeps only the text of err, so that a relay blames no message for it.
 func notOpen(err error) error {
 	if err == nil {
 		return nil
 	}
-	return mark.As(broker.ErrOutage, errors.New("not connected since the start: "+err.Error()))
+	return mark.As(broker.ErrOutage, errors.New(NotConnected+": "+err.Error()))
 }
 
 // brokerIsDown reports whether waiting can end the error of an adapter's Open function. That

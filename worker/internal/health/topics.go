@@ -1,7 +1,7 @@
 package health
 
-// Texts has a fixed text for each topic. The worker stores it in the database in place of the error.
-// An error can quote a payload or a broker's address, and every viewer sees the stored text.
+// Texts has a fixed text for each topic. It takes the error's place in the database and in probes,
+// because an error can quote a payload or a broker's address.
 var Texts = map[string]string{
 	"broker":      "the broker is unavailable",
 	"connection":  "handlers keep losing their database connections",
