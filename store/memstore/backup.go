@@ -36,6 +36,7 @@ func (s *Store) copyTo(b *Store) {
 	b.position = s.position
 	b.ahead = s.ahead
 	b.installation = s.installation
+	b.isCopy = s.isCopy
 	b.auditRemoved = s.auditRemoved
 	b.minutes = maps.Clone(s.minutes)
 	b.batches = slices.Clone(s.batches)

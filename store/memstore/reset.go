@@ -26,6 +26,7 @@ func (s *Store) Reset(by yekbar.Actor) {
 	s.batches = nil
 	s.links = nil
 	s.installation = rand.Text()
+	s.isCopy = false
 
 	// Running relays keep their lanes, and positions are not used again.
 	clear(s.outbox.rows)

@@ -27,7 +27,7 @@ var rowOf = map[string]string{
 	"message_links":      "the cause of an outbox message or an effect, if the store has `Links`",
 	"entity_versions":    "the highest version of an entity",
 	"effect_rates":       "the state of an effect's rate limit",
-	"installation":       "a random ID of these tables, from which outbox messages derive their IDs",
+	"installation":       "a random ID of these tables, from which outbox messages derive their IDs; on PostgreSQL also where this row was written",
 	"queue_messages":     "a message of [the queue table](../brokers/queue-table.md)",
 	"schema_version":     "the version of these tables",
 	"outbox_locks":       "a lock for ordering keys, only on MariaDB and MySQL",

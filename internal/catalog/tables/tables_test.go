@@ -57,7 +57,8 @@ func TestEachMigratedColumnHasAnEntry(t *testing.T) {
 				}
 			}
 			for i, column := range listed {
-				if !slices.Contains(have, column) || slices.Contains(listed[:i], column) {
+				isAdded := slices.Contains(have, column) || slices.Contains(migrated(t, schema.PostgreSQL, schema.Version)[name], column)
+				if !isAdded || slices.Contains(listed[:i], column) {
 					t.Errorf("%s: column %s.%s is listed twice, or no migration adds it", d, name, column)
 				}
 			}

@@ -90,6 +90,11 @@ func (i *inspection) inferVersion() {
 		i.ask(&i.Version, versionOfFunctions, i.names.SchemaName())
 	}
 
+	// Version 13 changes only PostgreSQL.
+	if i.dialect != schema.PostgreSQL && i.Version == 12 {
+		i.Version = 13
+	}
+
 	// A newer release would fail to repeat its migration, except on MariaDB.
 	for _, table := range i.Tables() {
 		if unknown := without(i.columns[table], known[table]); len(unknown) > 0 && i.dialect != schema.MariaDB {

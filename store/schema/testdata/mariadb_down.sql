@@ -1,3 +1,5 @@
+UPDATE `Shop1_schema_version` SET `version` = 12, `migrated_at` = UTC_TIMESTAMP(6);
+
 ALTER TABLE `Shop1_processed_messages`
   ALTER COLUMN `processed_at` SET DEFAULT (UTC_TIMESTAMP(6)),
   DROP COLUMN `envelope`;

@@ -397,3 +397,6 @@ ALTER TABLE `Shop1_processed_messages`
   ADD COLUMN `envelope` VARBINARY(255);
 
 UPDATE `Shop1_schema_version` SET `version` = 12, `migrated_at` = UTC_TIMESTAMP(6);
+
+-- Version 13 changes only PostgreSQL.
+UPDATE `Shop1_schema_version` SET `version` = 13, `migrated_at` = UTC_TIMESTAMP(6);

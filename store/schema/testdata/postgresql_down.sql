@@ -1,3 +1,7 @@
+ALTER TABLE "Msg-1 ""it's"""."installation" DROP COLUMN home;
+
+UPDATE "Msg-1 ""it's"""."schema_version" SET version = 12, migrated_at = clock_timestamp();
+
 ALTER TABLE "Msg-1 ""it's"""."processed_messages" DROP COLUMN envelope;
 
 UPDATE "Msg-1 ""it's"""."schema_version" SET version = 11, migrated_at = clock_timestamp();

@@ -822,3 +822,23 @@ ALTER TABLE "Msg-1 ""it's"""."processed_messages"
   ADD COLUMN IF NOT EXISTS envelope bytea;
 
 UPDATE "Msg-1 ""it's"""."schema_version" SET version = 12, migrated_at = clock_timestamp();
+
+-- Where the row was written: the OIDs of this table and of its TOAST table, the row's xmin, and
+-- its id. If they no longer fit, the row was loaded from a dump, and effects and relays pause.
+-- The ALTER waits for open transactions on its table. Set a lock_timeout, as yekbar migrate does.
+ALTER TABLE "Msg-1 ""it's"""."installation"
+  ADD COLUMN IF NOT EXISTS home text COLLATE "C";
+
+-- The first UPDATE gives the row the xmin that it also has after the second. In one block,
+-- no tool can put a savepoint or a COMMIT between them.
+DO $yekbar$
+BEGIN
+  UPDATE "Msg-1 ""it's"""."installation" SET home = NULL;
+  UPDATE "Msg-1 ""it's"""."installation" i
+  SET home = pg_catalog.concat_ws(' ', c.oid, c.reltoastrelid, i.xmin, i.id)
+  FROM pg_catalog.pg_class c
+  WHERE c.oid = i.tableoid;
+END
+$yekbar$;
+
+UPDATE "Msg-1 ""it's"""."schema_version" SET version = 13, migrated_at = clock_timestamp();

@@ -1,3 +1,5 @@
+UPDATE "main"."Shop1_schema_version" SET version = 12, migrated_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now');
+
 ALTER TABLE "main"."Shop1_processed_messages" DROP COLUMN envelope;
 
 UPDATE "main"."Shop1_schema_version" SET version = 11, migrated_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now');

@@ -401,3 +401,6 @@ UPDATE "main"."Shop1_schema_version" SET version = 11, migrated_at = strftime('%
 ALTER TABLE "main"."Shop1_processed_messages" ADD COLUMN envelope BLOB;
 
 UPDATE "main"."Shop1_schema_version" SET version = 12, migrated_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now');
+
+-- Version 13 changes only PostgreSQL.
+UPDATE "main"."Shop1_schema_version" SET version = 13, migrated_at = strftime('%Y-%m-%dT%H:%M:%fZ', 'now');

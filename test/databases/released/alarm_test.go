@@ -18,7 +18,7 @@ const pausesEffect = "an effect is paused until you run yekbar recover"
 // onEachVersion runs a test with a new firm on each database, for backups of several versions of
 // the tables. Those of version 6 can't store an alarm.
 func onEachVersion(t *testing.T, run func(f *firm, version int)) {
-	for _, version := range []int{6, schema.Version - 1, schema.Version} {
+	for _, version := range []int{6, 11, schema.Version} {
 		t.Run(fmt.Sprint("version ", version), func(t *testing.T) {
 			t.Parallel()
 			onEachDatabase(t, func(t *testing.T, d drivers.Driver) { run(newFirm(t, d, schema.Version), version) })
