@@ -1,9 +1,7 @@
 package console
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"html/template"
 	"io"
 	"net/http"
@@ -11,7 +9,6 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 )
 
@@ -40,6 +37,13 @@ func (v *visit) change() error {
 		return err
 	}
 
+	if err := v.makeChange(); err != nil {
+		return v.showFormAgain(err)
+	}
+	return nil
+}
+
+func (v *visit) makeChange() error {
 	var plan planner
 	var err error
 	switch pageOf(v.query) {
@@ -98,13 +102,6 @@ func (v *visit) apply(plan planner) error {
 		result, err = p.Apply(ctx, by)
 		return err
 	})
-
-	// A refused correction shows its form again, so that the person doesn't lose their text.
-	var refused *operate.Error
-	isRefused := errors.As(err, &refused) && errors.Is(err, operate.ErrRefused)
-	if isRefused && v.form.Get("action") == "correct" {
-		return v.showMessage(true, refused)
-	}
 	if err != nil {
 		return err
 	}
@@ -116,7 +113,7 @@ func (v *visit) apply(plan planner) error {
 	if len(result.Done) == 0 && len(result.Skipped) > 0 {
 		return result.Skipped[0].Why
 	}
-	return v.redirect(v.here("done", result.Action, "changed", len(result.Done), "skipped", len(result.Skipped)))
+	return v.showResult(result)
 }
 
 // hasBatch reports whether a replay has a page. One that was sent twice has, although it
@@ -131,28 +128,6 @@ func (v *visit) redirect(address string) error {
 	v.w.Header().Set("Location", address)
 	v.w.WriteHeader(http.StatusSeeOther)
 	return nil
-}
-
-// done returns the result of the change that led to this page.
-func (v *visit) done() template.HTML {
-	action, changed, skipped := v.query.Get("done"), v.number("changed"), v.number("skipped")
-	var text template.HTML
-	switch _, known := actions[action]; {
-	case !known:
-		return ""
-	case action == audit.Pause:
-		return v.t("Paused. Within seconds its workers start no more messages.")
-	case action == audit.Resume:
-		return v.t("Resumed. Within seconds its workers go on.")
-	case changed == 0:
-		return v.t("No message was left to change.")
-	default:
-		text = v.t("{1}: {0} message.|{1}: {0} messages.", changed, v.actionName(action))
-	}
-	if skipped > 0 {
-		text += " " + v.t("{0} had been changed in the meantime, and was left alone.|{0} had been changed in the meantime, and were left alone.", skipped)
-	}
-	return text
 }
 
 func (v *visit) pause() error {
@@ -239,6 +214,11 @@ func (v *visit) planHeld(ctx context.Context, c operate.Choice, action string) (
 		if options.Correction.File == nil {
 			return nil, v.refuse(v.t("The new payload is empty."))
 		}
+
+		// The plan checks this too, but its error names the flags of the command.
+		if _, err := options.Correction.Replace(k.Held.Message.Payload); err != nil {
+			return nil, v.refuse(v.t("The new payload has a mistake: {0}.", english(template.HTML(escape(err.Error())))))
+		}
 	}
 
 	// The actions "replay" and "correct" both end in a replay.
@@ -257,10 +237,13 @@ func (v *visit) content(field string) []byte {
 		}
 	}
 	if text := v.form.Get(field); text != "" {
-		return bytes.ReplaceAll([]byte(text), []byte("\r\n"), []byte("\n")) // browsers send each line end as CRLF
+		return []byte(unixLines(text))
 	}
 	return nil
 }
+
+// unixLines restores the text of a field. Browsers send each line end as CRLF.
+func unixLines(text string) string { return strings.ReplaceAll(text, "\r\n", "\n") }
 
 // planOutbox changes the message in the address, or those that the list has selected.
 func (v *visit) planOutbox() (planner, error) {

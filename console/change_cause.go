@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"html/template"
 	"strconv"
 	"strings"
 
@@ -37,8 +38,7 @@ func (v *visit) planCause() (planner, error) {
 	}
 
 	if action == "discard" && !form.Has("confirmed") {
-		v.tab = "failures"
-		return nil, v.render("discard", v.s("Discard"), discardPage{Choice: c, Written: writePositions(c.Positions), Reason: form.Get("reason")})
+		return nil, v.askToDiscard()
 	}
 
 	return func(ctx context.Context) (*operate.Plan[operate.Changes], error) {
@@ -56,9 +56,43 @@ func (v *visit) planCause() (planner, error) {
 
 // A discardPage asks the person to confirm that the messages of a cause are discarded.
 type discardPage struct {
-	operate.Choice
-	Written string // the positions, as writePositions writes them
-	Reason  string
+	Consumer  string
+	Cause     template.HTML
+	Messages  int
+	Positions string // as writePositions writes them
+	Count     string // the choice that is preselected
+}
+
+// askToDiscard answers the form of a cause with a discardPage. That form was filled in for a
+// replay, so its reason and the size of its trial are left behind.
+func (v *visit) askToDiscard() error {
+	positions, ok := v.offeredPositions()
+	if !ok {
+		return v.refuse(v.t("The form can’t be read. Open the page again."))
+	}
+
+	consumer := v.query.Get("of")
+	dead := v.readFailures(yekbar.StateDead, consumer)()
+	if dead.Err != nil {
+		return dead.Err
+	}
+
+	p := discardPage{Consumer: consumer, Messages: len(positions), Positions: writePositions(positions), Count: v.form.Get("count")}
+	if p.Count == "selected" || p.Count == v.form.Get("trial") {
+		p.Count = "all"
+	}
+
+	// If the messages have left in the meantime, only their reason is known.
+	p.Cause = v.causeName(v.query.Get("held-as"), "")
+	askedCause := v.askedCause()
+	for _, g := range dead.Value.Groups {
+		if v.isChosenCause(g, askedCause) {
+			p.Cause = v.groupName(g)
+		}
+	}
+
+	v.tab = "failures"
+	return v.render("discard", v.s("Discard"), p)
 }
 
 // mayChangeUnseen reports whether the user may replay, discard or restore messages without
@@ -73,11 +107,8 @@ func (v *visit) mayChangeUnseen(consumer, heldAs string) bool {
 // none, it sets v.wrong.
 func (v *visit) positions() []int64 {
 	form := v.form
-	count, text := v.oneOf(form, "count", "selected", "10", "100", "all"), form.Get("positions")
-	if count == "selected" {
-		text = strings.Join(form["selected"], ",")
-	}
-	all, ok := readPositions(text)
+	count := v.oneOf(form, "count", "selected", "10", "100", "all")
+	all, ok := v.offeredPositions()
 	switch {
 	case (count == "selected") != form.Has("selected"):
 		v.wrong = cmp.Or(v.wrong, v.refuse(v.t("To change single messages, tick them and choose “Selected”. For any other choice, tick none.")))
@@ -88,4 +119,12 @@ func (v *visit) positions() []int64 {
 		all = all[:min(n, len(all))]
 	}
 	return all
+}
+
+// offeredPositions returns the ticked positions, or else all that the form's page has counted.
+func (v *visit) offeredPositions() (all []int64, ok bool) {
+	if v.form.Has("selected") {
+		return readPositions(strings.Join(v.form["selected"], ","))
+	}
+	return readPositions(v.form.Get("positions"))
 }

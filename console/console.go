@@ -38,7 +38,8 @@ import (
 //
 // A form that changes something goes to change.go. That file checks the user's rights, gets a plan
 // from operate, applies it, and redirects to a page. change_cause.go does the first two steps for
-// the messages of one cause, whose positions the form carries (positions.go).
+// the messages of one cause, whose positions the form carries (positions.go). banner.go tells
+// the result on that page, and form.go brings a refused form back.
 //
 // # The pages
 //
@@ -46,7 +47,8 @@ import (
 //	failures.go, cause_name.go         dead, parked and discarded messages, by cause
 //	replay.go                          the progress of a replay
 //	message.go, story.go, payload.go   one message
-//	lists.go                           effects, outbox, checks and audit log
+//	lists.go                           effects, outbox and audit log
+//	checks.go, checks_run.go           the checks
 //
 // # Goroutines
 //

@@ -57,7 +57,7 @@ func TestAWrongParameterGetsAClearPage(t *testing.T) {
 		"effects?effect=inventory":        "404 no effect",
 		"outbox?state=parked":             "400 state is parked",
 		"audit?after=9999999999999999999": "400 whole number",
-		"audit?consumer=inventroy":        `404 did you mean "inventory"?`,
+		"audit?consumer=inventroy":        "404 no consumer or effect inventroy",
 		"overview.html":                   "404 There is no such page",
 	} {
 		var status int
@@ -297,7 +297,7 @@ func TestAnIncompleteSearchNeverSaysThatThereIsNoClaim(t *testing.T) {
 	}
 	_, err := l.store.Attempt(t.Context(), claims, func(context.Context, *memstore.Tx, []int) error { return nil })
 	must.Succeed(l, err)
-	l.get("message?id=order-2999").says("Nothing was found so far", "Search all claims").lacks("No consumer has a claim")
+	l.get("message?id=order-2999").says("Not found", "not all searched", "Search all claims").lacks("No consumer has a claim")
 	l.get("message?id=order-2999&search=all").says("Consumer inventory", "Applied").lacks("Search all claims")
 	l.get("message?id=order-3000&search=all").says("No consumer has a claim")
 }

@@ -170,6 +170,14 @@ func (l *lab) park(id, failure string) {
 	l.hold(yekbar.HeldMessage{Consumer: "inventory", MessageID: id, State: yekbar.StateParked, Reason: yekbar.ReasonDelayed, Errors: []string{failure}})
 }
 
+// pausesItself does what a worker of inventory does when every message fails.
+func (l *lab) pausesItself() {
+	l.Helper()
+	must.Succeed(l, l.store.SavePositions(l.Context(), "inventory", map[string]string{"orders": "1"})) // a sign of life
+	_, err := l.store.AddFailure(l.Context(), "inventory", yekbar.SelfPauseID, "no stock")
+	must.Succeed(l, err)
+}
+
 // call holds an effect of charge-card whose call has begun. answer may be nil.
 func (l *lab) call(m yekbar.Message, reason, failure string, answer []byte) {
 	l.Helper()
@@ -199,6 +207,8 @@ func (l *lab) undeliverable(m yekbar.Message, failure string) {
 	must.Succeed(l, l.store.InTx(l.Context(), func(ctx context.Context, tx *memstore.Tx) error { return box.Add(ctx, tx, &m) }))
 	q := l.store.OutboxQueue()
 	leases, err := q.Lease(l.Context(), "test", nil, time.Minute)
+	must.Succeed(l, err)
+	_, err = q.Wake(l.Context(), leases.Lanes) // a message that was retried is given up, too
 	must.Succeed(l, err)
 	for _, r := range l.outgoing(outbox.Waiting) {
 		r.Lane = leases.Lanes[outbox.LaneOf(&r.Message)]

@@ -1,8 +1,9 @@
 package console
 
 import (
+	"cmp"
 	"context"
-	"html/template"
+	"errors"
 	"slices"
 	"time"
 
@@ -10,7 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 )
 
-// This file has the pages that show a list of a command: effects, outbox, audit and doctor.
+// This file has the pages that show a list of a command: effects, outbox and audit.
 
 func (v *visit) readEffects(f operate.EffectFilter) func() part[operate.EffectList] {
 	f.Limit, f.Bounded, f.Names = pageRows, true, v.effectNames()
@@ -24,6 +25,10 @@ func (v *visit) effects() error {
 	if v.wrong != nil {
 		return v.wrong
 	}
+	if f.After > 0 && f.State == "" {
+		return v.refuse(v.t("{0} is missing.", code("state")))
+	}
+
 	readAll, readList := v.readEffects(operate.EffectFilter{Effect: f.Effect}), v.readEffects(f)
 	all, list := readAll(), readList()
 	if list.Err != nil {
@@ -79,6 +84,14 @@ func (v *visit) outbox() error {
 	list := read(v, usual, func(ctx context.Context) (operate.OutboxList, error) { return v.op.OutboxList(ctx, f) }, f)()
 	if list.Err != nil {
 		return list.Err
+	}
+	if len(list.Value.Messages) == 0 && v.trim("topic", "key") {
+		return v.outbox()
+	}
+
+	isBack := slices.ContainsFunc(list.Value.Messages, func(m operate.Outgoing) bool { return v.wasMoved(m.ID) })
+	if !isBack {
+		v.agrees = []string{audit.OutboxRetry}
 	}
 
 	p := outboxPage{
@@ -142,71 +155,19 @@ func (v *visit) audit() error {
 		return v.wrong
 	}
 	log := read(v, usual, func(ctx context.Context) (operate.AuditLog, error) { return v.op.Audit(ctx, f) }, f)()
+	if errors.Is(log.Err, operate.ErrNotFound) {
+		v.knownConsumer("consumer") // only now, because the log has entries of former consumers
+		return cmp.Or(v.wrong, log.Err)
+	}
 	if log.Err != nil {
 		return log.Err
+	}
+	if len(log.Value.Entries) == 0 && v.trim("id") {
+		return v.audit()
 	}
 	return v.render("audit", v.s("Audit log"), struct {
 		operate.AuditLog
 		Consumers []*operate.Counted
 		Command   operate.Command
 	}{log.Value, v.summary.Consumers, operate.Run("audit", f.Consumer).Set("--id", f.MessageID).Set("--batch", f.Batch)})
-}
-
-type checksPage struct {
-	Err     error
-	Pending bool
-	All     []check // the worst first
-	Passed  int
-	Made    int    // all but the skipped ones
-	Worst   *check // nil: all pass
-}
-
-type check struct {
-	Finding
-	Text template.HTML
-}
-
-func (f Finding) bad() bool { return f.Level != "ok" && f.Level != "skipped" }
-
-// newChecks returns the findings of the checks. It waits for new ones for at most wait.
-func (v *visit) newChecks(wait time.Duration) checksPage {
-	found := v.findings(wait)
-	p := checksPage{Err: found.Err, Pending: found.Value == nil && found.Err == nil}
-
-	for _, f := range found.Value {
-		if f.Level != "skipped" {
-			p.Made++
-		}
-		if f.Level == "ok" {
-			p.Passed++
-		}
-
-		p.All = append(p.All, check{f, v.findingText(f)})
-	}
-
-	badness := func(c check) int { return slices.Index([]string{"ok", "skipped", "warning", "problem"}, c.Level) }
-	slices.SortStableFunc(p.All, func(a, b check) int { return badness(b) - badness(a) })
-	if len(p.All) > 0 && p.All[0].bad() {
-		p.Worst = &p.All[0]
-	}
-	return p
-}
-
-// findingText returns what this user may see of a finding. One that has not passed may quote an error.
-func (v *visit) findingText(f Finding) template.HTML {
-	switch {
-	case f.Level == "ok" || v.user.SeeData:
-		return english(template.HTML(escape(f.Text)))
-	case f.Summary != "":
-		return english(template.HTML(escape(f.Summary)))
-	}
-	return v.t("Text hidden")
-}
-
-func (v *visit) checks() error {
-	wait := 200 * time.Millisecond // then the page says that they are running
-	if v.query.Has("wait") {
-		wait = 2 * v.lengthen(checking).limit
-	}
-	return v.render("checks", v.s("Checks"), v.newChecks(wait))
 }

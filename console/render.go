@@ -29,7 +29,8 @@ func (v *visit) functions() template.FuncMap {
 		"t": v.t, "s": v.s, "num": v.num, "duration": v.duration, "age": v.age, "clock": v.clock, "clockAs": v.clockAs,
 		"code": code, "icon": icon, "link": link, "short": short, "causeName": v.causeName, "causeToken": v.causeToken, "fault": v.fault, "reason": v.reason, "slowTenants": v.slowTenants,
 		"href": href, "here": v.here, "command": v.command, "run": operate.Run, "missing": v.missing, "lacking": lacking,
-		"state": func(name any) template.HTML { return v.state(fmt.Sprint(name)) },
+		"state":  func(name any) template.HTML { return v.state(fmt.Sprint(name)) },
+		"target": v.target, "typed": v.typed, "checked": v.checked, "refusal": v.takeRefusal,
 		"param": v.query.Get, "action": v.actionName,
 		"seconds": func(s operate.Seconds) string { return v.duration(time.Duration(s)) },
 		"user":    func() User { return v.user },
@@ -46,6 +47,7 @@ type frame struct {
 	Name, Environment string
 	Tabs              []tab
 	Done              template.HTML // what the last change did
+	Agrees            string        // see visit.agrees
 	Content           template.HTML
 }
 
@@ -58,7 +60,11 @@ type tab struct {
 
 // render answers with a page. It returns nil, for the route that ends with it.
 func (v *visit) render(name, title string, data any) error {
-	v.renderAs(http.StatusOK, name, title, data)
+	status := http.StatusOK
+	if v.refused != nil {
+		status = v.refused.Status
+	}
+	v.renderAs(status, name, title, data)
 	return nil
 }
 
@@ -68,7 +74,8 @@ func (v *visit) renderAs(status int, name, title string, data any) {
 		f.Name, f.Environment, f.Tabs = v.config.Name, v.config.Environment, v.tabs()
 	}
 	if status == http.StatusOK {
-		f.Done = v.done()
+		f.Done = v.banner()
+		f.Agrees = strings.Join(v.agrees, " ")
 	}
 	all := templates.Get().(*template.Template).Funcs(v.functions())
 	defer templates.Put(all)
@@ -110,7 +117,7 @@ func (v *visit) tabs() []tab {
 		o := v.readOutbox()().Value
 		outbox = count{o.Dead, o.MoreDead}
 	}
-	for _, f := range v.reads.lastFindings() {
+	for _, f := range v.reads.lastFindings(v.situation()) {
 		if f.bad() {
 			checks.N++
 		}

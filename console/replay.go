@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 )
 
@@ -53,6 +54,8 @@ func (v *visit) replay() error {
 			}
 		}
 	}
+
+	v.agrees = []string{audit.Stop} // a stopped replay never goes on
 	return v.render("replay", v.s("Replay"), p)
 }
 

@@ -40,6 +40,8 @@ type visit struct {
 	wrote   bool             // a change has begun
 	wrong   error            // about the first wrong parameter
 	summary *operate.Summary // nil: it was not read
+	refused *refusal         // why the form that this page shows again was refused; may be nil
+	agrees  []string         // the actions whose banner the page may show; see banner.go
 	now     time.Time        // by the database's clock, once the summary is read
 }
 
@@ -52,7 +54,7 @@ func newVisit(c *console, w http.ResponseWriter, r *http.Request, page string) *
 	if err != nil {
 		v.wrong = v.refuse(v.t("The address is damaged. Was it copied in full?"))
 	}
-	for _, name := range []string{"id", "consumer"} { // PostgreSQL would refuse them in a query
+	for _, name := range []string{"id", "consumer", "batch"} { // PostgreSQL would refuse them in a query
 		if value := query.Get(name); !utf8.ValidString(value) || strings.Contains(value, "\x00") {
 			v.wrong = v.refuse(v.t("{0} is {1}. No ID or name has such bytes.", code(name), code(value)))
 		}
@@ -118,6 +120,19 @@ func (v *visit) number(name string) int64 {
 	return int64(n)
 }
 
+// trim removes the spaces around the values of these parameters, and reports whether there were
+// any. They usually come from pasting. But an ID may have them, so a page first tries the exact text.
+func (v *visit) trim(names ...string) (trimmed bool) {
+	for _, name := range names {
+		given := v.query.Get(name)
+		if bare := strings.TrimSpace(given); bare != given {
+			v.query.Set(name, bare)
+			trimmed = true
+		}
+	}
+	return trimmed
+}
+
 // knownConsumer returns the consumer that a parameter names, or nil. For an unknown name
 // it sets v.wrong.
 func (v *visit) knownConsumer(parameter string) *operate.Counted {
@@ -144,16 +159,22 @@ func href(page string, pairs ...any) string { return withQuery(page, url.Values{
 
 // here returns the address of this page with some parameters changed. It begins a list anew.
 func (v *visit) here(pairs ...any) string {
-	query := url.Values{}
-	for name, values := range v.query {
-		if !slices.Contains([]string{"after", "done", "changed", "skipped", "lang", "theme"}, name) {
-			query[name] = values
-		}
-	}
+	query := v.lastingQuery()
 	if v.r.Method == http.MethodPost {
 		return withQuery(pageOf(query), query, pairs)
 	}
 	return withQuery(v.page, query, pairs)
+}
+
+// lastingQuery returns the parameters that the links and forms of this page pass on.
+func (v *visit) lastingQuery() url.Values {
+	query := url.Values{}
+	for name, values := range v.query {
+		if !slices.Contains([]string{"after", "lang", "theme"}, name) && !slices.Contains(bannerParameters, name) {
+			query[name] = values
+		}
+	}
+	return query
 }
 
 // pageOf returns the page that has the form with this address.

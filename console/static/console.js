@@ -61,6 +61,8 @@ async function refresh() {
     for (const region of all("[data-live]")) replace(region, next.getElementById(region.id));
     const version = page => page.querySelector("[name=version]")?.value;
     for (const notice of all("#changed")) notice.hidden = version(next) === version(document);
+    const agreeing = next.getElementById("main").dataset.agrees.split(" ");
+    for (const banner of all("#done")) banner.hidden ||= !agreeing.includes(banner.dataset.action);
     stale.hidden = true;
   } catch {
     stale.hidden = false;
