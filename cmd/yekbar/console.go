@@ -31,7 +31,7 @@ type consoleCommand struct {
 	By           string        `env:"YEKBAR_BY" placeholder:"NAME" help:"Your name, for the audit log. Default: your login name. Behind a proxy, the header counts instead."`
 	UserHeader   string        `placeholder:"NAME" help:"Behind a proxy that signs people in: the header in which it sends their name."`
 	TrustedProxy []string      `placeholder:"ADDRESS" help:"The addresses or networks of that proxy, such as 10.0.0.5 or 10.0.0.0/24. Requests from others are refused."`
-	SeeData      []string      `placeholder:"USER" help:"Behind a proxy: the users who may see payloads, headers and whole errors; * means everybody. Default: nobody."`
+	SeeData      []string      `placeholder:"USER" help:"Behind a proxy: the users who may see payloads, headers and the texts of errors; * means everybody. Default: nobody."`
 	ActOnUnclear []string      `placeholder:"USER" help:"Behind a proxy: the users who may act on messages and calls that may have taken effect; * means everybody. Default: nobody."`
 	Host         []string      `placeholder:"NAME" help:"The host names that a proxy on this machine passes on. Default: only localhost and loopback addresses."`
 	Name         string        `placeholder:"TEXT" help:"The name of your service, for the head of each page."`

@@ -10,7 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/internal/records/errortext"
+	"github.com/yekbar-go/yekbar/internal/records/errorkind"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 	"github.com/yekbar-go/yekbar/outbox"
@@ -112,7 +112,7 @@ func (w *world) checkAttempts(it *item, n int, errors []string) {
 }
 
 // checkErrors checks that stored errors say when they happened, in which release, and where
-// a handler has panicked or was stuck.
+// a handler has panicked or was stuck. That place must be a fact, which every viewer sees.
 func (w *world) checkErrors(it *item, stored []string) {
 	for _, e := range stored {
 		text, stamp := plain.Unstamp(e)
@@ -121,7 +121,7 @@ func (w *world) checkErrors(it *item, stored []string) {
 			w.violate("explained", "an error of %s lacks its time or release: %s", it.name, e)
 		}
 		needsPlace := strings.Contains(text, "the handler panicked") || strings.Contains(text, "ignores its context")
-		if needsPlace && !strings.Contains(errortext.Pattern(e), ".go:") {
+		if needsPlace && errorkind.Stored(e).Place == "" {
 			w.violate("explained", "an error of %s lacks its place: %s", it.name, e)
 		}
 	}

@@ -21,13 +21,17 @@ var faultyTables = []string{
 	`INSERT INTO customers (id, email) VALUES (1, 'quill@customer.example'), (2, 'quince@customer.example')`,
 }
 
-// faultyPayloads differ in every value. personalData has the parts that no viewer may see.
+// faultyPayloads differ in every value. hiddenWords has their parts, and words of the errors.
+// No viewer may see them.
 var (
 	faultyPayloads = []string{
 		`{"name": "Zora Quill", "email": "quill@customer.example", "units": 70707}`,
 		`{"name": "zeno van quince", "email": "quince@customer.example", "units": 80808}`,
 	}
-	personalData = []string{"Zora", "Quill", "quill", "zeno", "quince", "customer.example", "70707", "80808"}
+	hiddenWords = []string{
+		"Zora", "Quill", "quill", "zeno", "quince", "customer.example", "70707", "80808",
+		"emial", "load customer", "add order", "one_email", "dereference", "parsing time", "no stream",
+	}
 )
 
 // A sale is the handling of one message. Its functions use the transaction of either store.
@@ -52,66 +56,67 @@ func step(name string, err error) error {
 	return fmt.Errorf("%s: %w", name, err)
 }
 
-// A mistake is a handler, and an expression for its cause on every database.
+// A mistake is a handler. It has expressions for its cause, and for what a viewer sees of it, on
+// every database.
 type mistake struct {
-	name, cause string
-	handle      func(*sale) error
+	name, cause, facts string
+	handle             func(*sale) error
 }
 
 const inThisFile = ` \(mistakes_shop_test.go:\d+\)`
 
 var mistakes = []mistake{
-	{"nil pointer", `\.ship` + inThisFile + `.*nil pointer dereference`, ship},
-	{"nil map", `\.count` + inThisFile + `.*entry in nil map`, count},
-	{"index out of range", `\.initial` + inThisFile + `.*index out of range`, initial},
-	{"type assertion", `\.weigh` + inThisFile + `.*is float64, not int`, weigh},
-	{"call without ctx", `\.fetchRate` + inThisFile + `.*ignores its context`, fetchRate},
-	{"misspelt column", `read address: .*column.*emial`, func(s *sale) error {
+	{"nil pointer", `\.ship` + inThisFile + `.*nil pointer dereference`, `Panic at \S+\.ship`, ship},
+	{"nil map", `\.count` + inThisFile + `.*entry in nil map`, `Panic at \S+\.count`, count},
+	{"index out of range", `\.initial` + inThisFile + `.*index out of range`, `Panic at \S+\.initial`, initial},
+	{"type assertion", `\.weigh` + inThisFile + `.*is float64, not int`, `Panic at \S+\.weigh`, weigh},
+	{"call without ctx", `\.fetchRate` + inThisFile + `.*ignores its context`, `Timeout at \S+\.fetchRate`, fetchRate},
+	{"misspelt column", `read address: .*column.*emial`, `fit the handler (42703|1054)`, func(s *sale) error {
 		return step("read address", s.scan(new(string), `SELECT emial FROM customers`))
 	}},
-	{"wrong SQL", `count orders: .*syntax`, func(s *sale) error {
+	{"wrong SQL", `count orders: .*syntax`, `(42601|1064)`, func(s *sale) error {
 		return step("count orders", s.scan(new(int), `SELECT count(*) FORM orders`))
 	}},
-	{"missing argument", `change order: .*(argument|parameter)`, func(s *sale) error {
+	{"missing argument", `change order: .*(argument|parameter)`, `worker allows cause`, func(s *sale) error {
 		return step("change order", s.exec(`UPDATE orders SET units = $1 WHERE customer_id = $2`, s.Units))
 	}},
-	{"no rows", `load customer …: .*no rows`, func(s *sale) error {
+	{"no rows", `load customer …: .*no rows`, `found no row`, func(s *sale) error {
 		return step("load customer "+s.Name, s.scan(new(int), `SELECT id FROM customers WHERE id = $1`, s.Units))
 	}},
-	{"no rows elsewhere", `load order of …: .*no rows`, func(s *sale) error {
+	{"no rows elsewhere", `load order of …: .*no rows`, `found no row`, func(s *sale) error {
 		return step("load order of "+s.Email, s.scan(new(int), `SELECT units FROM orders`))
 	}},
-	{"NULL into a string", `read note: .*note.*NULL`, func(s *sale) error {
+	{"NULL into a string", `read note: .*note.*NULL`, `worker allows cause`, func(s *sale) error {
 		return step("read note", s.scan(new(string), `SELECT note FROM customers`))
 	}},
-	{"foreign key", `add order: .*order_has_customer`, func(s *sale) error {
+	{"foreign key", `add order: .*order_has_customer`, `Database error (23503|1452)`, func(s *sale) error {
 		return step("add order", s.exec(`INSERT INTO orders VALUES ($1, 1)`, s.Units))
 	}},
-	{"NOT NULL", `add order: .*customer_id.*null`, func(s *sale) error {
+	{"NOT NULL", `add order: .*customer_id.*null`, `Database error (23502|1048)`, func(s *sale) error {
 		return step("add order", s.exec(`INSERT INTO orders VALUES (NULL, $1)`, s.Units))
 	}},
-	{"check", `add order: .*units_positive`, func(s *sale) error {
+	{"check", `add order: .*units_positive`, `Database error (23514|4025|3819)`, func(s *sale) error {
 		return step("add order", s.exec(`INSERT INTO orders VALUES (1, $1)`, -s.Units))
 	}},
-	{"bad integer", `add order: .*(syntax for type integer|Incorrect integer value)`, func(s *sale) error {
+	{"bad integer", `add order: .*(syntax for type integer|Incorrect integer value)`, `Database error (22P02|1366)`, func(s *sale) error {
 		return step("add order", s.exec(`INSERT INTO orders VALUES (1, $1)`, s.Name))
 	}},
-	{"duplicate key", `add customer: .*one_email`, func(s *sale) error {
+	{"duplicate key", `add customer: .*one_email`, `Database error (23505|1062)`, func(s *sale) error {
 		return step("add customer", s.exec(`INSERT INTO customers (id, email) VALUES ($1, $2)`, s.Units, s.Email))
 	}},
-	{"value too long", `add customer: .*too long for (column 'note'|type character varying\(8\))`, func(s *sale) error {
+	{"value too long", `add customer: .*too long for (column 'note'|type character varying\(8\))`, `Database error (22001|1406)`, func(s *sale) error {
 		return step("add customer", s.exec(`INSERT INTO customers (id, note) VALUES ($1, $2)`, s.Units, s.Name))
 	}},
-	{"rows left open", `rows.*open|open.*rows`, remind},
-	{"changed JSON type", `read order: .*number into .*[uU]nits of type string`, func(s *sale) error {
+	{"rows left open", `rows.*open|open.*rows`, `Rows were left open`, remind},
+	{"changed JSON type", `read order: .*number into .*[uU]nits of type string`, `Unreadable content`, func(s *sale) error {
 		return step("read order", json.Unmarshal(s.payload, new(struct{ Units string })))
 	}},
-	{"wrong time layout", `read date: parsing time … as …`, func(s *sale) error {
+	{"wrong time layout", `read date: parsing time … as …`, `worker allows cause`, func(s *sale) error {
 		_, err := time.Parse("YYYY-MM-DD", strconv.Itoa(s.Units))
 		return step("read date", err)
 	}},
-	{"expired API key", `401 Unauthorized`, func(s *sale) error { return s.charge(&yekbar.Message{Payload: s.payload}) }},
-	{"misspelt topic", `no stream has its subject`, func(s *sale) error { return s.send(&yekbar.Message{Topic: "ordres", Payload: s.payload}) }},
+	{"expired API key", `401 Unauthorized`, `HTTP 401`, func(s *sale) error { return s.charge(&yekbar.Message{Payload: s.payload}) }},
+	{"misspelt topic", `no stream has its subject`, `No route`, func(s *sale) error { return s.send(&yekbar.Message{Topic: "ordres", Payload: s.payload}) }},
 }
 
 func ship(s *sale) error { return errors.New(s.Address.City) }

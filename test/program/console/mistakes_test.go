@@ -230,7 +230,7 @@ func missingInLog(file string, causes []*operate.Cause) error {
 	return err
 }
 
-// wantShown wants each cause in a list of the console, and no personal data on any page.
+// wantShown wants the facts of each cause in a list of the console, and no text of an error on any page.
 func (s *site) wantShown(causes []*operate.Cause) {
 	var err error
 	s.handler, err = console.New(s.store, console.Config{
@@ -250,7 +250,7 @@ func (s *site) wantShown(causes []*operate.Cause) {
 	textOf := func(page answer) string { return html.UnescapeString(tags.ReplaceAllString(page.html, "")) }
 	await.Success(s, func() error { // the relay reports its failures some seconds later
 		overview := textOf(s.get("./"))
-		for _, word := range []string{"emial", "ordres", "401 Unauthorized", "fetchRate"} {
+		for _, word := range []string{"don’t fit the database", "ordres", "401 Unauthorized", "fetchRate"} {
 			if !strings.Contains(overview, word) {
 				return fmt.Errorf("the overview lacks %q: %s", word, overview)
 			}
@@ -262,12 +262,12 @@ func (s *site) wantShown(causes []*operate.Cause) {
 	}
 	for i, c := range causes {
 		addresses = append(addresses, fmt.Sprintf("message?id=order-%d.1", i))
-		if !strings.Contains(lists, c.Error) {
-			s.Errorf("the console doesn't list %s", c.Error)
+		if !regexp.MustCompile(mistakes[i].facts).MatchString(lists) {
+			s.Errorf("the console lists %s without %s", c.Error, mistakes[i].facts)
 		}
 	}
 	for _, page := range s.crawl(addresses...) {
-		if data := regexp.MustCompile(`.{0,80}\b(` + strings.Join(personalData, "|") + `)\b`).FindString(textOf(page)); data != "" {
+		if data := regexp.MustCompile(`.{0,80}\b(` + strings.Join(hiddenWords, "|") + `)\b`).FindString(page.html); data != "" {
 			s.Errorf("%s shows %s", page.address, data)
 		}
 	}

@@ -71,6 +71,7 @@ var plantedBugs = []plantedBug{
 	{"a message expires while others wait behind it", "expired", "store/memstore/erase.go", "case h.Ordered && ", "case false && "},
 	{"the table of attempts gets errors without their time", "explained", "worker/failed.go", "own.Errors[len(own.Errors)-1])", `"the message failed")`},
 	{"a stuck handler has no place", "explained", "worker/stuck_handler.go", "\terr = withPlace(where, err)\n", ""},
+	{"a panic's place is only in its text", "explained", "internal/records/errortext/data.go", ", Place: facts.Place}", "}"},
 	{"on SQLite, a context outlives its handler in a batch", "table", "tx_join.go", "cmp.Or(handler, at)", "cmp.Or(at, handler)"},
 	{"a slow tenant takes all handlers", "progress", "worker/tenants.go", `j.tenant == "" || !w.tenants.IsSlow(j.tenant)`, "true"},
 	{"a slow tenant's delivery gives way without being stored", "early ack", "worker/tenants.go", "return w.park(ctx, j, yekbar.ReasonSlowTenant, delay)", "return stored"},
