@@ -16,7 +16,8 @@ type reader struct {
 	source   broker.Source
 }
 
-// addReader refuses two consumers of one queue. Workers find them too, but only in one database.
+// addReader refuses two readers of one queue. Workers find two consumers too, but only in one
+// database. They take a consumer that is added twice for two replicas.
 func (s *Service[Tx]) addReader(r reader) {
 	s.Check(s.checkReader(r, s.readers))
 	s.readers = append(s.readers, r)
@@ -38,8 +39,9 @@ func (s *Service[Tx]) checkReader(r reader, others []reader) error {
 	for _, other := range others {
 		switch {
 		case !sameQueue(other.source, r.source):
-		case other.consumer == r.consumer: // right if both have the same handler, which can't be compared
-			s.log().Warn("a consumer was added twice with one subscription, so each of its handlers gets only a part of the messages: add it once, and use yekbar.ByType or worker.Config.Concurrency", "consumer", r.consumer)
+		case other.consumer == r.consumer:
+			return fmt.Errorf("yekbar/service: the consumer %q is added twice with one subscription, and each of its handlers would get only a part of the messages: add it once. Join its handlers with yekbar.ByType, or raise worker.Config.Concurrency",
+				r.consumer)
 		default:
 			return fmt.Errorf("yekbar/service: the consumers %q and %q read the same source or subscription, and each would get only a part of the messages: open a source for each, with a durable, group or queue of its own. Or join the handlers with yekbar.ByType",
 				other.consumer, r.consumer)

@@ -152,8 +152,8 @@ func TestAdviceAboutSubscriptions(t *testing.T) {
 		},
 		{
 			name: "one consumer is added twice",
-			says: "a consumer was added twice with one subscription",
-			in:   logs,
+			says: "is added twice with one subscription",
+			in:   refusal,
 			cause: func(s *site) {
 				s.deploy(release{more: func(p *pod) { p.app.Consume("stock", s.source("orders"), p.book, yekbar.Config{}, worker.Config{}) }})
 			},
