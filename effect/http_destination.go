@@ -15,6 +15,7 @@ import (
 	"unicode"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker/brokerurl"
 	"github.com/yekbar-go/yekbar/internal/text/retryafter"
 )
 
@@ -105,7 +106,7 @@ func (h HTTP) Do(ctx context.Context, c *Call) ([]byte, error) {
 	}
 	answer, err := h.send(r, unreachable)
 	if err != nil {
-		return nil, fmt.Errorf("%s to %s: %w", r.Method, r.URL.Host, err)
+		return nil, fmt.Errorf("%s to %s: %w", r.Method, brokerurl.HostOf(h.URL, r.URL), err)
 	}
 	return answer, nil
 }
@@ -168,7 +169,7 @@ func (h HTTP) newRequest(ctx context.Context, c *Call) (*http.Request, error) {
 func (h HTTP) send(r *http.Request, unreachable func(error) error) ([]byte, error) {
 	response, err := HTTPClient(h.Client).Do(r)
 	if withURL := (*url.Error)(nil); errors.As(err, &withURL) {
-		err = withURL.Err
+		err = brokerurl.Conceal(h.URL, withURL.Err)
 	}
 	if IsNotDone(err) {
 		return nil, unreachable(err)

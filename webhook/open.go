@@ -28,6 +28,7 @@ func OpenSource(_ context.Context, rawURL string) (*Source, error) {
 	if err != nil {
 		return nil, fmt.Errorf("yekbar/webhook: %w", err)
 	}
+	u.HidePath()
 
 	c := Config{
 		Topic:       u.String("topic", strings.Join(u.Path(), "/")),
@@ -138,6 +139,7 @@ func OpenPublisher(_ context.Context, rawURL string) (*Publisher, error) {
 	if err != nil {
 		return nil, fmt.Errorf("yekbar/webhook: %w", err)
 	}
+	u.HidePath()
 
 	c := PublisherConfig{
 		Format:      enumOption(u, "format", map[Format]string{Standard: "standard", CloudEvents: "cloudevents"}, Standard),

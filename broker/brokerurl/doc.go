@@ -39,7 +39,8 @@
 // Secrets are the password, the value of every option whose name contains
 // "pass", "secret" or "token", and a user without a password, which may be a
 // token. No error and no [URL.Name] shows them. [URL.Clean] removes them from
-// the errors of a client library.
+// the errors of a client library. For a URL that only another library has parsed,
+// use [Conceal].
 //
 // A secret need not be in the URL. For a secret option NAME, the option
 // NAME_file gives the path of a file that contains it, and NAME_env the name of

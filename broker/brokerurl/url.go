@@ -29,6 +29,7 @@ type URL struct {
 	given        []givenOption
 
 	anonymousTLS atomic.Bool // TLS has returned a configuration without a client certificate
+	pathHidden   atomic.Bool // see HidePath
 
 	mu         sync.Mutex
 	asked      []Option // the options that the adapter knows
@@ -127,9 +128,17 @@ func (u *URL) Name() string {
 		b.WriteString(url.QueryEscape(u.user) + "@")
 	}
 	b.WriteString(strings.Join(u.hosts, ","))
-	b.WriteString(u.path)
+	if u.pathHidden.Load() && len(u.segments) > 0 {
+		b.WriteString("/…")
+	} else {
+		b.WriteString(u.path)
+	}
 	return b.String()
 }
+
+// HidePath makes Name leave out the path. Call it if the path may be a secret, as that of
+// a webhook often is.
+func (u *URL) HidePath() { u.pathHidden.Store(true) }
 
 // Format writes Name for every verb of package fmt, so that a URL in a log
 // shows no secret.

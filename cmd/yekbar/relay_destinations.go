@@ -45,7 +45,9 @@ func parseDestinations(to string, routes []string) (all relayDestinations, err e
 	}
 	for _, r := range routes {
 		pattern, url, ok := strings.Cut(r, "=")
-		if !ok || pattern == "" {
+
+		// Without a pattern, the = may be one of the URL's options or its password.
+		if !ok || pattern == "" || strings.Contains(pattern, "://") {
 			errs = append(errs, errors.New("--route: use PATTERN=URL, such as 'orders.*=nats://127.0.0.1:4222'"))
 			continue
 		}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"runtime/debug"
+	"strings"
 	"syscall"
 
 	"github.com/alecthomas/kong"
@@ -105,7 +106,7 @@ func run(args []string) int {
 		if errors.As(err, &parse) && parse.Context.Command() != "" {
 			help += " " + commandOf(parse.Context)
 		}
-		return p.fail(fmt.Errorf("%w; see %s --help", err, help), exitUsage)
+		return p.fail(fmt.Errorf("%s; see %s --help", maskArguments(err.Error(), args), help), exitUsage)
 	}
 	if err := refuseEmpty(c); err != nil {
 		return p.fail(err, exitUsage)
@@ -140,6 +141,18 @@ func (p *program) fail(err error, status int) int {
 	// A flag's value or a library's error may contain a URL with its password.
 	p.say("yekbar: " + database.Mask(err.Error()))
 	return status
+}
+
+// maskArguments hides the passwords of the arguments that a text quotes. Unlike fail, it knows where
+// a URL ends, so it also finds a password that has a space.
+func maskArguments(text string, args []string) string {
+	for _, arg := range args {
+		joined := strings.Join(strings.Fields(arg), "%20")
+		if masked := database.Mask(joined); masked != joined {
+			text = strings.ReplaceAll(text, arg, masked)
+		}
+	}
+	return text
 }
 
 // say writes a line to standard error. It ignores a write error: there is no

@@ -44,14 +44,15 @@ func Quote(s string) string {
 	return strconv.Quote(shorten(s, maxName, func(char string) string { return char }))
 }
 
-// Error returns err with the text that Line makes of it. errors.Is and errors.As still
-// find err. If the text needs no change, or err is nil, Error returns err itself.
+// Error returns err with the text that Line makes of it, and with only the host of a request's
+// URL. errors.Is and errors.As still find err. If the text needs no change, or err is nil, Error
+// returns err itself.
 func Error(err error) error {
 	if err == nil {
 		return nil
 	}
 	whole := fmt.Sprint(err) // unlike err.Error(), it survives a nil pointer
-	if line := Line(whole); line != whole {
+	if line := Line(withoutRequestURLs(whole)); line != whole {
 		return &lineError{line, err}
 	}
 	return err

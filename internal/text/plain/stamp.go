@@ -36,8 +36,11 @@ const (
 	maxRelease = 128
 )
 
-// CutForStamp is Cut for a text that gets a stamp.
-func CutForStamp(s string) string { return shorten(s, MaxText-maxStamp, replaceInvalid) }
+// CutForStamp is Cut for the text of an error that gets a stamp. It keeps only the host of a
+// request's URL.
+func CutForStamp(s string) string {
+	return shorten(withoutRequestURLs(s), MaxText-maxStamp, replaceInvalid)
+}
 
 // On returns a result of CutForStamp with the stamp at its end.
 func (s Stamp) On(text string) string {

@@ -99,6 +99,9 @@ func parse(raw string, forms func() string) (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
+	if k == webhookKind {
+		u.HidePath()
+	}
 	return &Broker{kind: k, url: u, raw: raw, label: k.name + " " + u.Name(), clean: u.Clean}, nil
 }
 

@@ -42,7 +42,7 @@ func TestParse(t *testing.T) {
 		"redis://ada:s3cr3t@h/orders/inventory":            {"Redis redis://ada@h/orders/inventory", true, false},
 		"mqtt://ada:s3cr3t@h/orders?client_id=a":           {"MQTT mqtt://ada@h/orders", false, false},
 		"sqs:///orders?password=s3cr3t":                    {"SQS sqs:///orders", false, false},
-		"https://:8443/orders?secret=s3cr3t":               {"webhooks https://:8443/orders", false, true},
+		"https://:8443/orders?secret=s3cr3t":               {"webhooks https://:8443/…", false, true},
 		"sql:postgres://ada:s3cr3t@h/shop?topic=orders":    {`queue "orders" of PostgreSQL postgres://ada@h/shop`, true, false},
 		"sql:sqlite:/var/lib/shop.db?topic=orders&keep=1h": {`queue "orders" of SQLite /var/lib/shop.db`, true, false},
 	} {

@@ -66,6 +66,10 @@ func Parse(raw string) (*Database, error) {
 	case "mysql", "mariadb":
 		return parseMariaDB(raw)
 	}
+	if !strings.HasPrefix(rest, "//") || strings.ContainsAny(scheme, "= @") {
+		// This is no URL, so the text before the colon may have a part of a password.
+		return nil, fmt.Errorf("not a database URL; use %s", Forms)
+	}
 	return nil, fmt.Errorf("unknown kind of database %q; use %s", scheme, Forms)
 }
 
