@@ -121,6 +121,7 @@ var actions = map[string]string{
 	audit.ConfirmLoss:     tr("Loss confirmed"),
 	audit.ConfirmRemoval:  tr("Removal confirmed"),
 	audit.Recover:         tr("Recovery"),
+	audit.Alarm:           tr("Alarm of a restore"),
 	audit.NothingRestored: tr("Nothing was restored"),
 	audit.Outdated:        tr("Skipped as outdated"),
 	audit.ResetVersion:    tr("Version reset"),

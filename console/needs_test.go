@@ -1,12 +1,15 @@
 package console
 
 import (
+	"net/http"
 	"testing"
 	"time"
 
+	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/losses"
+	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 )
 
@@ -17,6 +20,22 @@ func TestTheOverviewShowsALossAndAChangedSetting(t *testing.T) {
 	}))
 	l.get("checks?wait=1").says("yekbar recover", "--identity")
 	l.get("").says("The database was restored", "A setting has changed")
+}
+
+func TestTheConsoleResumesNoEffectDuringAnAlarm(t *testing.T) {
+	l := newLab(t, Config{})
+	must.Succeed(l, l.store.Register(t.Context(), yekbar.Registration{Consumer: "charge", Subscription: recovery.Effects}))
+	must.Succeed(l, l.store.SetPaused(t.Context(), "charge", true, yekbar.Actor{Name: "ada", Reason: "to be safe"}))
+	olderTab := l.get("consumer?name=charge")
+	must.Succeed(l, recovery.RaiseAlarm(t.Context(), l.store, "inventory"))
+
+	olderTab.submit("resume", "reason", "it looks fine").want(http.StatusConflict, "yekbar recover")
+	l.get("checks?wait=1").says("yekbar recover").lacks("yekbar resume")
+	l.get("").says("The database was restored").lacks("Resume")
+	l.get("consumer?name=charge").says("to be safe", "It waits for a recovery").lacks("Resume", "yekbar resume")
+	if _, paused, err := l.store.Paused(t.Context(), "charge"); !paused {
+		t.Errorf("the effect was resumed; the error is %v", err)
+	}
 }
 
 func TestTheOverviewShowsLostMessages(t *testing.T) {

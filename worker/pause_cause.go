@@ -16,7 +16,7 @@ const (
 	// PausedByRecovery is the pause of yekbar recover. It lasts until yekbar recover --finish.
 	PausedByRecovery PauseCause = "recovery"
 	// PausedByRestore is the pause of all effects after a worker has found that the database
-	// has lost claims. It lasts until a person acts.
+	// has lost claims. Only yekbar recover ends it.
 	PausedByRestore PauseCause = "restore"
 	// PausedByRename stops a worker that still uses the former name of a consumer.
 	PausedByRename PauseCause = "rename"

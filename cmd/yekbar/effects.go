@@ -211,7 +211,8 @@ func (effectsRestoredCommand) Help() string {
        workers, and wait until the consumers have handled the old messages
        again: that plans the effects again that were lost.
     3. Run yekbar effects restored NAME.
-    4. yekbar resume NAME.
+    4. yekbar resume NAME. If a worker has raised the alarm of a restore, this
+       is refused, and you need yekbar recover.
 
 The command treats every effect that is still to be made as one whose call may have been made. A worker then does what it always does with such a call: it repeats the call with the same idempotency key while Config.Repeat allows that, or asks the destination (Config.Ask), or leaves the effect to a person as unknown.
 

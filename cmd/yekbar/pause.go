@@ -48,6 +48,8 @@ type resumeCommand struct {
 func (resumeCommand) Help() string {
 	return `The consumer's workers start messages again within seconds.
 
+After a worker has raised the alarm of a restore, no effect can be resumed: only yekbar recover ends that alarm.
+
 JSON: action, consumer, by, reason, warnings[].
 
 Examples:

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -96,6 +97,9 @@ func (s *Store) BeginCall(ctx context.Context, consumer, messageID string, repea
 		if s.held[k].State != yekbar.StateParked {
 			err = yekbar.ErrNotHeld
 		}
+		if err == nil {
+			err = recovery.CheckCall(s.alarmDetail(), consumer)
+		}
 		if err != nil {
 			return fmt.Errorf("memstore: begin the call of effect %q of %q: %w", messageID, consumer, err)
 		}
@@ -109,6 +113,16 @@ func (s *Store) BeginCall(ctx context.Context, consumer, messageID string, repea
 		return nil
 	})
 	return c, begun, err
+}
+
+// alarmDetail returns the state of the alarm of a restore, or nil. The caller holds the lock.
+func (s *Store) alarmDetail() []byte {
+	for i := range slices.Backward(s.audit) {
+		if e := &s.audit[i]; e.Consumer == recovery.Everyone && e.MessageID == audit.Alarm {
+			return e.Detail
+		}
+	}
+	return nil
 }
 
 // UndoCalls implements yekbar.EffectStore.

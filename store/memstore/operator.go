@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
+	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/refuse"
 )
 
@@ -117,10 +118,16 @@ func (s *Store) MakeDue(ctx context.Context, consumer, messageID string, by yekb
 }
 
 // SetPaused implements yekbar.OperatorStore.
-func (s *Store) SetPaused(_ context.Context, consumer string, paused bool, by yekbar.Actor) error {
+func (s *Store) SetPaused(ctx context.Context, consumer string, paused bool, by yekbar.Actor) error {
 	if err := by.Validate(); err != nil {
 		return err
 	}
+	if !paused {
+		if err := recovery.CheckResume(ctx, s, s, consumer); err != nil {
+			return fmt.Errorf("memstore: resume consumer %q: %w", consumer, err)
+		}
+	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.consumer(consumer)

@@ -95,6 +95,7 @@ func newStatements(n schema.Names, links bool) statements {
 		"{results}", table(schema.Results),
 		"{held}", table(schema.HeldMessages),
 		"{effects}", table(schema.EffectCalls),
+		"{audit}", table(schema.AuditLog),
 		"{installation}", table(schema.Installation),
 		"{outbox}", table(schema.OutboxMessages),
 		"{limit idle}", schema.LimitIdleSQL("$5"),

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
@@ -103,11 +105,11 @@ func (s *Store) BeginCall(ctx context.Context, consumer, messageID string, repea
 		if err = cmp.Or(err, yekbar.WantedVersion(ctx).Check(h)); err != nil {
 			return false, err
 		}
-		// With a record, lockCalls also reads the database's clock.
+		// With a record, the next statement also reads the database's clock and the alarm.
 		if err := t.ensureRow(schema.EffectCalls, []string{"consumer_name", "message_id"}, consumer, messageID); err != nil {
 			return false, err
 		}
-		c, _, err = t.lockCalls(consumer, messageID)
+		c, err = t.lockCallsUnlessAlarm(consumer, messageID)
 		if err != nil || !c.Begin(repeat) {
 			return false, err
 		}
@@ -170,6 +172,29 @@ func (t *transaction) lockCalls(consumer, messageID string) (c yekbar.EffectCall
 		return scanCalls(rows, &c)
 	}, query.Clauses("SELECT "+d.callColumns(), "FROM "+t.store.sql.Table(schema.EffectCalls), query.OfMessage, d.ForUpdate()), consumer, messageID)
 	return c, found, err
+}
+
+// lockCallsUnlessAlarm is lockCalls, but fails while the alarm of a restore holds the effect. It
+// reads the alarm in the same statement, to save each call a round trip.
+func (t *transaction) lockCallsUnlessAlarm(consumer, messageID string) (c yekbar.EffectCalls, err error) {
+	d := t.store.sql
+	newestAlarm := query.Clauses(
+		"SELECT "+d.Bytes("detail"),
+		"FROM "+d.Table(schema.AuditLog)+" a",
+		d.ForceIndex("`message`"),
+		"WHERE a.consumer_name = '"+recovery.Everyone+"' AND a.message_id = '"+audit.Alarm+"'",
+		"ORDER BY a.id DESC",
+		"LIMIT 1",
+	)
+
+	var alarm []byte
+	err = t.Query(func(rows *sql.Rows) error {
+		return scanCalls(rows, &c, &alarm)
+	}, query.Clauses("SELECT "+d.callColumns()+", ("+newestAlarm+")", "FROM "+d.Table(schema.EffectCalls), query.OfMessage, d.ForUpdate()), consumer, messageID)
+	if err != nil {
+		return c, err
+	}
+	return c, recovery.CheckCall(alarm, consumer)
 }
 
 // setCalls writes the record that lockCalls has read.

@@ -31,8 +31,9 @@ func TestAdviceOfMissingClaims(t *testing.T) {
 			cause: skipAnOffset,
 			ways: ways{
 				"say that nothing was restored": sayNothingRestored,
-				"say it after a resume by hand": func(s *site) {
-					must.Succeed(s, s.store.SetPaused(s.Context(), "charge", false, ada))
+				"say it after trying to resume": func(s *site) {
+					_, err := s.operator().PlanPause(s.Context(), "charge", false)
+					s.message = fmt.Sprint(err)
 					sayNothingRestored(s)
 				},
 				"say it after eight days": func(s *site) {
@@ -196,13 +197,12 @@ func TestAdviceOfMissingClaims(t *testing.T) {
 		},
 		{
 			name: "it was restored, and only rewound",
-			says: "the consumer was rewound since",
+			says: "a worker found that claims are missing",
 			in:   checks,
 			cause: func(s *site) {
 				restoring(release{})(s)
 				plan, err := recovering.PlanRewind(s.Context(), s.operator(), "stock", recovering.RewindOptions{Broker: s.source("orders").(broker.Positioner)})
 				apply(s, plan, err)
-				must.Succeed(s, s.store.SetPaused(s.Context(), "charge", false, ada))
 			},
 			ways: ways{"recover": recoverFully},
 		},

@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/worker"
@@ -167,6 +168,11 @@ func (p *process) checkAlarmed(occasion string) {
 
 // openAlarm returns a consumer whose loss of claims is not recovered, or "".
 func (w *world) openAlarm() string {
+	if alarm := must.Get(recovery.ReadAlarm(background, w.orders.db, w.orders.db)); alarm != nil {
+		return alarm.FoundBy
+	}
+
+	// Earlier releases read only the settings.
 	all, _, err := w.orders.db.ReadSettings(background)
 	for _, name := range slices.Sorted(maps.Keys(must.Get(all, err))) {
 		if s := all[name]; !s.LostAt.IsZero() && s.RecoveredAt.IsZero() {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/prune"
@@ -352,7 +353,12 @@ func (s store) Audit(ctx context.Context, f yekbar.AuditFilter) iter.Seq2[*yekba
 }
 
 func (s store) Record(ctx context.Context, e yekbar.AuditEntry) error {
-	return do(ctx, s.p, writes, "record "+e.Action, func(ctx context.Context) error { return s.Database.Record(ctx, e) })
+	return do(ctx, s.p, writes, "record "+e.Action, func(ctx context.Context) error {
+		if e.Action == audit.Alarm || e.Action == audit.NothingRestored {
+			return s.recordAlarm(ctx, e)
+		}
+		return s.Database.Record(ctx, e)
+	})
 }
 
 func (s store) Consumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {

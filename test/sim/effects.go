@@ -76,7 +76,7 @@ func (s clearingSession) ClearAttempts(ctx context.Context, _ yekbar.AttemptStor
 
 func (s store) BeginCall(ctx context.Context, consumer, id string, repeat time.Duration) (yekbar.EffectCalls, bool, error) {
 	return call2(ctx, s.p, writes, "record-call "+id, func(ctx context.Context) (yekbar.EffectCalls, bool, error) {
-		return s.Database.BeginCall(ctx, consumer, id, repeat)
+		return s.beginCallChecked(ctx, consumer, id, repeat)
 	})
 }
 

@@ -42,6 +42,8 @@ var occasions = map[string]uint64{
 	"a rollback ends a warning":                   1000,
 	"a silent worker loses its name":              5000,
 	"a waiting effect moves":                      200,
+	"alarm: a call is refused":                    1000,
+	"alarm: a person tries to resume":             200,
 	"alarm: at a start":                           1000,
 	"alarm: by a survivor":                        200,
 	"an effect is renamed":                        200,

@@ -14,6 +14,7 @@ type restoration struct {
 	traffic         int // messages that came during the second part of the recovery
 	lostClaims      bool
 	looksRestored   bool // a person has skipped an offset, and has not said so yet
+	alarmed         bool // a worker has raised the alarm, and no command has ended it
 	restored        bool // until the first part of the recovery has succeeded
 	recovering      bool // until the second part has
 }
@@ -50,11 +51,13 @@ func (w *world) restore() {
 			lost, restoredAt = w.orders.db, time.Now()
 			requests = w.goBack(b)
 		})
-		if s.process != nil {
-			s.outlive()
-		}
-		lost.close()
-		w.startTooEarly()
+		w.withPausesToBeSafe(func() {
+			if s.process != nil {
+				s.outlive()
+			}
+			lost.close()
+			w.startTooEarly()
+		})
 		w.beginRecovery()
 		w.locked(func() { w.restored = false })
 	})
@@ -66,6 +69,7 @@ func (w *world) restore() {
 			go w.client(it)
 		}
 	})
+	go w.meddleDuringAlarm()
 	if w.on["pause"] && w.oneIn(2) {
 		w.pauseAll()
 	}

@@ -34,6 +34,7 @@ const (
 	Import   = "import"    // claims are added from a table or a file
 	PauseAll = "pause-all" // a stage of yekbar pause --all
 	Recover  = "recover"   // a stage of yekbar recover
+	Alarm    = "alarm"     // a stage of a worker's alarm of a restore
 
 	NothingRestored = "nothing-restored" // a person says that missing claims come from no restore
 
@@ -99,6 +100,7 @@ var table = []Action{
 	{Name: Import},
 	{Name: PauseAll},
 	{Name: Recover},
+	{Name: Alarm},
 	{Name: NothingRestored},
 
 	{Name: Loss},

@@ -26,7 +26,7 @@ func (e *examination) consumers() {
 		e.unreadable("consumers", err)
 		return
 	}
-	stored := e.remembered(all)
+	stored := e.remembered()
 	atZero, _ := o.ScaledToZero(e.ctx, now, counted) // without an answer, the workers count as missing
 	for i, c := range all {
 		counted[i].ScaledToZero = atZero[c.Name]
@@ -74,7 +74,7 @@ func (e *examination) consumer(c yekbar.ConsumerStatus, counted *operate.Consume
 	name := words.ShellQuote(c.Name)
 	switch {
 	case c.Paused:
-		e.add("consumers", Warning, operate.HowToResume(c), "%s: paused by %s: %s", c.Name, c.PausedBy.Name, c.PausedBy.Reason)
+		e.add("consumers", Warning, operate.HowToResume(c, counted.AwaitsRecovery), "%s: paused by %s: %s", c.Name, c.PausedBy.Name, c.PausedBy.Reason)
 	case operate.SelfPaused(now, c):
 		e.add("consumers", Problem, "remove the cause, and it goes on by itself. The errors are in the workers' log, and in yekbar parked list "+name,
 			"%s has paused itself: %s", c.Name, c.SelfPauseReason)

@@ -35,7 +35,7 @@ func (e *examination) effect(c yekbar.ConsumerStatus, counted *operate.Consumer,
 	if c.Parked > 0 && waits > oldEffect {
 		mend := "look at the errors: yekbar effects list " + name + " --all"
 		if c.Paused {
-			mend = c.PausedBy.Name + " has paused it; " + operate.HowToResume(c)
+			mend = c.PausedBy.Name + " has paused it; " + operate.HowToResume(c, counted.AwaitsRecovery)
 		}
 		e.add("effects", Warning, mend, "%s: the oldest parked effect has waited for %v", c.Name, age)
 	} else if sampled {

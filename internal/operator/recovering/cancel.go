@@ -28,19 +28,29 @@ func PlanCancel(ctx context.Context, o *operate.Operator) (*operate.Plan[Result]
 	return plan, nil
 }
 
-// cancel ends only the recovery's own pauses. The pauses of a worker's alarm stay.
+// cancel ends only the recovery's own pauses. A worker's alarm stays, and keeps the effects paused.
 func (x *recoverer) cancel(ctx context.Context, r *Result, by yekbar.Actor) error {
-	err := x.resume(ctx, r, by, func(c yekbar.ConsumerStatus) bool {
-		return recovery.PauseOf(c) == recovery.ByRecovery
+	alarm, err := x.operator.Alarm(ctx)
+	if err != nil {
+		return err
+	}
+	for _, c := range x.consumers {
+		if !r.DryRun && alarm.Holds(c) && recovery.PauseOf(c) == recovery.ByRecovery {
+			if err := x.store.SetPaused(ctx, c.Name, true, settings.Alarm()); err != nil {
+				return err
+			}
+		}
+	}
+
+	err = x.resume(ctx, r, by, func(c yekbar.ConsumerStatus) bool {
+		return recovery.PauseOf(c) == recovery.ByRecovery && !alarm.Holds(c)
 	})
 	if err != nil {
 		return err
 	}
 
-	alarmIsOn := slices.ContainsFunc(x.consumers, func(c yekbar.ConsumerStatus) bool {
-		return recovery.PauseOf(c) == recovery.ByAlarm
-	})
-	if alarmIsOn {
+	pausedByAlarm := func(c yekbar.ConsumerStatus) bool { return recovery.PauseOf(c) == recovery.ByAlarm }
+	if alarm != nil || slices.ContainsFunc(x.consumers, pausedByAlarm) {
 		r.toDo("A worker's alarm of a restore is still on. If it is false, run: %s", settings.NothingRestored)
 	}
 

@@ -136,6 +136,11 @@ func (x *recoverer) finish(ctx context.Context, r *Result, by yekbar.Actor) erro
 		return err
 	}
 
+	if !r.DryRun {
+		if err := x.liftAlarm(ctx, state.Marked, by); err != nil {
+			return err
+		}
+	}
 	err = x.resume(ctx, r, by, func(c yekbar.ConsumerStatus) bool {
 		return recovery.PauseOf(c).ForRestore() && !slices.Contains(x.options.KeepPaused, c.Name)
 	})
@@ -149,17 +154,26 @@ func (x *recoverer) finish(ctx context.Context, r *Result, by yekbar.Actor) erro
 		return nil
 	}
 	x.adviseEnd(r)
-	if r.DryRun {
-		return nil
+
+	// This comes last. Once the recovery is finished, a repeated command changes nothing.
+	state.Stage = recovery.Finished
+	return x.saveState(ctx, state, r, by)
+}
+
+// liftAlarm ends the alarm. While some effects are kept paused, it only lets the marked ones go on.
+func (x *recoverer) liftAlarm(ctx context.Context, marked []string, by yekbar.Actor) error {
+	if len(x.options.KeepPaused) > 0 {
+		alarm, err := x.operator.Alarm(ctx)
+		if err != nil || alarm == nil {
+			return err
+		}
+		return alarm.Release(ctx, x.store, marked, by)
 	}
 
-	// The workers' alarms end before the recovery does. Once it is finished, a repeated command
-	// changes nothing.
 	if err := settings.Recovered(ctx, x.can.Settings); err != nil {
 		return err
 	}
-	state.Stage = recovery.Finished
-	return x.saveState(ctx, state, r, by)
+	return recovery.EndAlarm(ctx, x.store, by)
 }
 
 // awaitBacklog waits for the backlog. In a dry run, or if the person doesn't want to wait, it only

@@ -27,8 +27,8 @@ const (
 // Effects is effect.Subscription, which the worker can't import.
 const Effects = "effects"
 
-// everyone is the consumer of these entries. With a consumer, an index finds them.
-const everyone = "(all)"
+// Everyone is the consumer of these entries. With a consumer, an index finds them.
+const Everyone = "(all)"
 
 // A Stage says how far a subject is. It is "" if the subject has never begun.
 type Stage string
@@ -45,7 +45,7 @@ const (
 // function claim reads its stage.
 type State struct {
 	Stage         Stage     `json:"stage"`
-	Began         time.Time `json:"began_at"`
+	Began         time.Time `json:"began_at,omitzero"`
 	SameKeysSince time.Time `json:"same_keys_since,omitzero"`
 	Names         []string  `json:"names,omitempty"`  // the consumers and effects of the backup
 	Marked        []string  `json:"marked,omitempty"` // the effects whose calls are marked
@@ -62,14 +62,21 @@ func (s State) Holds(consumer string) bool { return s.Open() && !slices.Contains
 
 // Read returns the present state.
 func (j Subject) Read(ctx context.Context, store yekbar.OperatorStore) (s State, err error) {
-	for e, err := range store.Audit(ctx, yekbar.AuditFilter{Consumer: everyone, MessageID: string(j), Limit: 1}) {
+	for e, err := range store.Audit(ctx, yekbar.AuditFilter{Consumer: Everyone, MessageID: string(j), Limit: 1}) {
 		if err != nil || e.Action != string(j) {
 			return s, err
 		}
-		if err := json.Unmarshal(e.Detail, &s); err != nil {
-			return s, fmt.Errorf("entry %d of the audit log, which has the state of %s, is damaged: %w", e.ID, j, err)
+		if s, err = j.parse(e.Detail); err != nil {
+			return s, fmt.Errorf("entry %d of the audit log: %w", e.ID, err)
 		}
 		s.Entry = *e
+	}
+	return s, nil
+}
+
+func (j Subject) parse(detail []byte) (s State, _ error) {
+	if err := json.Unmarshal(detail, &s); err != nil {
+		return s, fmt.Errorf("the state of %s is damaged: %w", j, err)
 	}
 	return s, nil
 }
@@ -80,7 +87,7 @@ func (j Subject) Write(ctx context.Context, store yekbar.OperatorStore, s State,
 	if err != nil {
 		return err
 	}
-	return store.Record(ctx, yekbar.AuditEntry{Action: string(j), Consumer: everyone, MessageID: string(j), By: by, Detail: detail})
+	return store.Record(ctx, yekbar.AuditEntry{Action: string(j), Consumer: Everyone, MessageID: string(j), By: by, Detail: detail})
 }
 
 // Pause pauses a consumer. The reason names the subject, and moves with the pause if the
@@ -139,7 +146,8 @@ func (j Subject) Join(ctx context.Context, store yekbar.OperatorStore, consumer 
 	if err != nil || s.Holds(consumer) {
 		return err
 	}
-	return store.SetPaused(ctx, consumer, false, s.Entry.By)
+	_, err = EndPause(ctx, store, consumer, s.Entry.By)
+	return err
 }
 
 // resumedAfter reports whether a person has resumed a consumer after an entry of the audit log.

@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/internal/parts/claims"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -80,10 +81,10 @@ func TestARestorePausesTheEffects(t *testing.T) {
 			s.run(release{effect: "a survivor", source: newBroker().Source("orders"), consumer: "mail"})
 			s.wantPaused("a survivor", true)
 
-			must.Succeed(s, s.store.SetPaused(s.Context(), "charge", false, ada))
 			s.wantRefusal(s.run(c.release), "yekbar recover")
-			s.wantPaused("charge", false)
+			s.wantPaused("charge", true)
 			must.Succeed(s, settings.Recovered(s.Context(), s.store))
+			must.Succeed(s, recovery.EndAlarm(s.Context(), s.store, ada))
 			s.wantDoctor("")
 		})
 	}
@@ -129,13 +130,9 @@ func TestALossOutlastsARestart(t *testing.T) {
 		s.wantRefusal(p, "the claim is gone")
 		s.wantPaused("charge", true)
 
-		s.pass(settings.ReportedFor - time.Hour)
+		s.pass(settings.ReportedFor + time.Hour)
 		s.wantLog(s.run(release{source: plain()}), "consumer=stock found_by=stock")
 		s.wantDoctor("was restored")
-		must.Succeed(s, s.store.SetPaused(s.Context(), "charge", false, ada))
-		s.pass(time.Hour)
-		s.wantLog(s.run(release{source: plain()}), "")
-		s.wantDoctor("")
 	})
 }
 

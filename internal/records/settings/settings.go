@@ -55,8 +55,8 @@ type Settings struct {
 	// Bookmark is that of broker.LossWatch. A worker of an earlier release drops it when it starts.
 	Bookmark string `json:"bookmark,omitempty"`
 
-	// LostAt is when a worker found that the database had lost claims. LostAfter is a hash
-	// of the positions stored then, by which a restarted worker recognises the same loss.
+	// LostAt is when a worker found that the database had lost claims. Only workers of earlier
+	// releases set LostAfter, a hash by which they recognise the same loss after a restart.
 	LostAt      time.Time `json:"lost_at,omitzero"`
 	LostAfter   string    `json:"lost_after,omitempty"`
 	RecoveredAt time.Time `json:"recovered_at,omitzero"`

@@ -169,7 +169,7 @@ func (s *site) wantDoctor(text string) {
 	all := ""
 	for _, f := range doctor.Examine(s.Context(), doctor.Patient{Store: s.store}) {
 		if f.Level != doctor.OK && (f.Check == doctor.CheckLoss || f.Check == doctor.CheckSettings || f.Check == "warnings") {
-			all += fmt.Sprintln(f)
+			all += fmt.Sprintln(f.Text, f.Mend)
 		}
 	}
 	if strings.Count(all, text) != 1 {

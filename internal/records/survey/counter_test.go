@@ -1,4 +1,4 @@
-package survey
+package survey_test
 
 import (
 	"context"
@@ -10,20 +10,21 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/records/survey"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 // A lab has a Counter that reads 10 rows at once.
 type lab struct {
 	*testing.T
-	*Counter
+	*survey.Counter
 	store *memstore.Store
 }
 
 func newLab(t *testing.T, wrap func(*memstore.Store) any) lab {
 	store := memstore.New()
-	l := lab{t, NewCounter(abilities.Of(wrap(store)).Counter, "shop"), store}
-	l.limit = 10
+	l := lab{t, survey.NewCounter(abilities.Of(wrap(store)).Counter, "shop"), store}
+	l.SetLimit(10)
 	return l
 }
 
@@ -45,7 +46,7 @@ func (l lab) discard(id string) {
 }
 
 // count counts several times, and returns the last result.
-func (l lab) count(times int) (n Counts) {
+func (l lab) count(times int) (n survey.Counts) {
 	for range times {
 		var err error
 		if n, err = l.Count(l.Context()); err != nil {

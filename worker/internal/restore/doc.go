@@ -33,7 +33,7 @@
 //
 //   - It refuses to start, or stops, with yekbar.ErrBehindBroker. The error names the command to
 //     run (advice.go). A worker never rewinds the broker to get the lost messages.
-//   - It raises the alarm: it pauses all effects of the database, and stores the time (alarm.go).
+//   - It raises the alarm: no effect of the database makes a call until the alarm ends (alarm.go).
 //     A starting worker doesn't if another cause is as likely, such as a changed Config.ID (gap.go).
 //   - It stores where the gap begins and ends (gap_record.go).
 //

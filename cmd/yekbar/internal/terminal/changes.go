@@ -187,7 +187,7 @@ func (p *Printer) leftOut(r *operate.Changes) {
 func whenHandled(now time.Time, c *operate.Consumer) string {
 	switch {
 	case c.Paused != nil:
-		return "the consumer is paused: its messages wait until yekbar resume"
+		return "the consumer is paused: its messages wait until that ends; yekbar doctor says how to end it"
 	case c.SelfPaused != nil:
 		return "the consumer has paused itself, because every message fails: it tries one message at a time"
 	case c.SeenAt.IsZero():

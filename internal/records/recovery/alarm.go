@@ -1,0 +1,167 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/records/survey"
+)
+
+// A worker raises the alarm when it finds that the database has lost claims. The database has then
+// also forgotten calls, so no call may begin until a person has run yekbar recover.
+//
+// The alarm is a [State] in the audit log. It belongs to no consumer, so no rename, no pause and no
+// worker of an earlier release can change it. The stores obey it in BeginCall and in SetPaused.
+// The effects are paused as well, because workers of earlier releases know only pauses.
+
+// alarmSubject has the stages Begun and Finished. Names has the consumer that found the loss.
+const alarmSubject Subject = audit.Alarm
+
+// An Alarm is an open alarm.
+type Alarm struct {
+	FoundBy string // a consumer
+	FoundAt time.Time
+
+	state       State    // not open if an earlier release has raised the alarm
+	stillPaused []string // the effects that such an alarm holds
+}
+
+// Holds reports whether c is an effect that must make no call. A nil Alarm holds nothing.
+func (a *Alarm) Holds(c yekbar.ConsumerStatus) bool {
+	if a == nil || c.Subscription != Effects {
+		return false
+	}
+	return a.state.Holds(c.Name) || slices.Contains(a.stillPaused, c.Name)
+}
+
+// Report says what was found, and how to end the alarm.
+func (a *Alarm) Report() yekbar.Warning { return settings.LossReport(a.FoundAt) }
+
+// ReadAlarm returns the open alarm, or nil.
+func ReadAlarm(ctx context.Context, store yekbar.OperatorStore, remembered settings.Store) (*Alarm, error) {
+	// The tables of an old backup have no settings.
+	all, now, err := settings.Read(ctx, remembered)
+	if err != nil && !errors.Is(err, yekbar.ErrSchema) {
+		return nil, err
+	}
+	return AlarmWith(ctx, store, all, now)
+}
+
+// AlarmWith is ReadAlarm for a caller that has read the settings. If the audit log can't be read,
+// it returns the error together with any alarm that the settings show.
+func AlarmWith(ctx context.Context, store yekbar.OperatorStore, all map[string]settings.Settings, now time.Time) (*Alarm, error) {
+	if store == nil {
+		return nil, nil
+	}
+
+	s, err := readAlarmState(ctx, store)
+	if err == nil && s.Open() {
+		return &Alarm{FoundBy: s.foundBy(), FoundAt: s.Began, state: s.State}, nil
+	}
+
+	earlier, earlierErr := earlierAlarm(ctx, store, all, now)
+	return earlier, errors.Join(err, earlierErr)
+}
+
+// RaiseAlarm stores the alarm, unless it already holds all effects. The caller then pauses each
+// effect with [JoinAlarm].
+func RaiseAlarm(ctx context.Context, store yekbar.OperatorStore, foundBy string) error {
+	s, err := readAlarmState(ctx, store)
+	if err != nil || s.Open() && len(s.Marked) == 0 {
+		return err
+	}
+	return alarmSubject.Write(ctx, store, State{Stage: Begun, Names: []string{foundBy}}, settings.Alarm())
+}
+
+// Release lets the effects go on whose calls a recovery has marked. The alarm holds all others.
+func (a *Alarm) Release(ctx context.Context, store yekbar.OperatorStore, marked []string, by yekbar.Actor) error {
+	return alarmSubject.Write(ctx, store, State{Stage: Begun, Began: a.FoundAt, Names: []string{a.FoundBy}, Marked: marked}, by)
+}
+
+// EndAlarm ends the alarm in the audit log, if there is one. It resumes no effect.
+func EndAlarm(ctx context.Context, store yekbar.OperatorStore, by yekbar.Actor) error {
+	s, err := alarmSubject.Read(ctx, store)
+	if err != nil || !s.Open() {
+		return err
+	}
+	return alarmSubject.Write(ctx, store, State{Stage: Finished}, by)
+}
+
+// JoinAlarm pauses an effect that the alarm holds, and reports whether it did. It leaves the pause
+// of a person or of a recovery as it is.
+func JoinAlarm(ctx context.Context, store yekbar.OperatorStore, effect string) (paused bool, _ error) {
+	s, err := readAlarmState(ctx, store)
+	switch {
+	case err != nil:
+		return false, err
+	case s.endedBy != nil:
+		// BeginCall reads only the alarm's own entry.
+		return false, EndAlarm(ctx, store, *s.endedBy)
+	case !s.Holds(effect):
+		return false, nil
+	}
+
+	pausedBy, wasPaused, err := store.Paused(ctx, effect)
+	if err != nil || !ByAlarm.Replaces(PauseOf(yekbar.ConsumerStatus{Paused: wasPaused, PausedBy: pausedBy})) {
+		return false, err
+	}
+	if err := store.SetPaused(ctx, effect, true, settings.Alarm()); err != nil {
+		return false, err
+	}
+
+	// The alarm may have ended before this pause was written. Nobody else would end the pause.
+	s, err = readAlarmState(ctx, store)
+	if err != nil || s.Holds(effect) {
+		return true, err
+	}
+	if wasPaused {
+		return false, store.SetPaused(ctx, effect, true, pausedBy)
+	}
+	_, err = EndPause(ctx, store, effect, s.Entry.By)
+	return false, err
+}
+
+// EndPause ends the pause that a command has made. If the alarm holds the effect, the pause
+// becomes the alarm's instead, and so ends with the alarm.
+func EndPause(ctx context.Context, store yekbar.OperatorStore, consumer string, by yekbar.Actor) (resumed bool, _ error) {
+	err := store.SetPaused(ctx, consumer, false, by)
+	if errors.Is(err, yekbar.ErrRestoreAlarm) {
+		return false, store.SetPaused(ctx, consumer, true, settings.Alarm())
+	}
+	return err == nil, err
+}
+
+// CheckResume is for a store's SetPaused. It returns yekbar.ErrRestoreAlarm if the alarm holds the
+// consumer.
+func CheckResume(ctx context.Context, store yekbar.OperatorStore, remembered settings.Store, consumer string) error {
+	alarm, err := ReadAlarm(ctx, store, remembered)
+	if err != nil || alarm == nil {
+		return err
+	}
+
+	all, err := survey.Consumers(ctx, store)
+	if slices.ContainsFunc(all, func(c yekbar.ConsumerStatus) bool { return c.Name == consumer && alarm.Holds(c) }) {
+		return yekbar.ErrRestoreAlarm
+	}
+	return err
+}
+
+// CheckCall is for a store's BeginCall. It returns yekbar.ErrRestoreAlarm if the alarm holds the
+// effect. detail is that of the newest entry with the consumer [Everyone] and the message ID
+// audit.Alarm, or nil. pgxstore has the same rule in SQL.
+func CheckCall(detail []byte, effect string) error {
+	if len(detail) == 0 {
+		return nil
+	}
+
+	s, err := alarmSubject.parse(detail)
+	if err == nil && s.Holds(effect) {
+		return yekbar.ErrRestoreAlarm
+	}
+	return err
+}

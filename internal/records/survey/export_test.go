@@ -1,0 +1,4 @@
+package survey
+
+// SetLimit replaces rowsAtOnce.
+func (c *Counter) SetLimit(rows int) { c.limit = rows }
