@@ -3,6 +3,7 @@ package console
 import (
 	"html/template"
 
+	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/errorkind"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
@@ -42,6 +43,9 @@ var kindTexts = map[errorkind.Kind]string{
 	errorkind.TLS:         tr("TLS error"),
 	errorkind.HTTP:        tr("HTTP status"),
 	errorkind.SMTP:        tr("SMTP status"),
+	errorkind.Conflict:    reasonTexts[yekbar.ReasonConflict],
+	errorkind.NoID:        reasonTexts[yekbar.ReasonIdentity],
+	errorkind.Crash:       reasonTexts[yekbar.ReasonCrash],
 }
 
 func (v *visit) facts(f errorkind.Facts) template.HTML {
@@ -55,5 +59,5 @@ func (v *visit) facts(f errorkind.Facts) template.HTML {
 	if f.Place != "" {
 		text = v.t("{0} at {1}", text, code(f.Place))
 	}
-	return text
+	return "<span>" + text + "</span>"
 }

@@ -105,7 +105,7 @@ func TestAViewerSeesNoTextOfASelfPause(t *testing.T) {
 		l := newLab(t, Config{})
 		handlers := map[string]func() error{}
 		for i := range 5 {
-			handlers[fmt.Sprint(i)] = failsWith(errors.New("the patient has diabetes"))
+			handlers[fmt.Sprint(i)] = failsWith(driverError{"diabetes"}) // Health names the SQLSTATE
 		}
 		l.consume(worker.Config{FailureLimit: 3}, handlers)
 		later(10 * time.Minute)

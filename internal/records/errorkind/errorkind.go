@@ -41,11 +41,15 @@ const (
 	TLS         Kind = "tls"
 	HTTP        Kind = "http"
 	SMTP        Kind = "smtp"
+	Conflict    Kind = "conflict"
+	NoID        Kind = "no-id"
+	Crash       Kind = "crash"
 )
 
 // All has every kind.
 var All = []Kind{
-	Panic, Timeout, Unfit, Unavailable, Database, NoRows, TooFewRows, OpenRows, Unreadable, TooLarge, Unroutable, Network, TLS, HTTP, SMTP,
+	Panic, Timeout, Unfit, Unavailable, Database, NoRows, TooFewRows, OpenRows, Unreadable, TooLarge,
+	Unroutable, Network, TLS, HTTP, SMTP, Conflict, NoID, Crash,
 }
 
 // Of returns the facts of an error.
@@ -69,6 +73,10 @@ func Of(err error) Facts {
 // kindOf returns the kind that says most about an error, or "".
 func kindOf(err error, ofDatabase bool) Kind {
 	switch {
+	case errors.As(err, new(*yekbar.ConflictError)):
+		return Conflict
+	case errors.As(err, new(*yekbar.IdentityError)):
+		return NoID
 	case errors.Is(err, sqlscan.ErrOpenRows):
 		return OpenRows
 	case errors.Is(err, yekbar.ErrTimeout):

@@ -41,6 +41,8 @@ func TestFactsComeFromTypesAndNeverFromWords(t *testing.T) {
 		{driverError("23505"), "database 23505"},
 		{driverError("SMITH"), "database"},
 		{driverError("4111111111111111"), "database"},
+		{&yekbar.ConflictError{}, "conflict"},
+		{&yekbar.IdentityError{}, "no-id"},
 		{sql.ErrNoRows, "no-rows"},
 		{&yekbar.RowsError{}, "too-few-rows"},
 		{sqlscan.ErrOpenRows, "open-rows"},

@@ -36,7 +36,7 @@ func (f Facts) checked() Facts {
 	if !slices.Contains(All, f.Kind) {
 		f.Kind = ""
 	}
-	if !isCode(f.Code) {
+	if !IsCode(f.Code) {
 		f.Code = ""
 	}
 	if len(f.Place) > plain.MaxPlace || !stack.IsPlace(f.Place) {
@@ -45,9 +45,9 @@ func (f Facts) checked() Facts {
 	return f
 }
 
-// isCode reports whether a text has the form of 401, 1062 or 42P01. An SQLSTATE has five characters
+// IsCode reports whether a text has the form of 401, 1062 or 42P01. An SQLSTATE has five characters
 // too, but one without a digit could be a word.
-func isCode(text string) bool {
+func IsCode(text string) bool {
 	const digits, capitals = "0123456789", "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 	return len(text) <= len("42P01") && strings.Trim(text, digits+capitals) == "" && strings.ContainsAny(text, digits)
 }

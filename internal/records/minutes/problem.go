@@ -5,6 +5,7 @@ import (
 	"net"
 	"syscall"
 
+	"github.com/yekbar-go/yekbar/internal/records/errorkind"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 )
 
@@ -24,7 +25,7 @@ func kindOf(err error) string {
 	switch code := sqlerror.StateOrNumber(err); {
 	case errors.As(err, &named):
 		return named.kind
-	case code != "":
+	case errorkind.IsCode(code):
 		return "database error " + code
 	case errors.As(err, new(*net.DNSError)):
 		return "the name lookup fails"
