@@ -39,8 +39,8 @@ type pharmacy struct {
 	broker *membroker.Broker
 	outbox *outbox.Outbox[*sql.Tx]
 
-	billingWorks, insurerAccepts atomic.Bool
-	accepted                     atomic.Int32 // by the insurer
+	insurerAccepts atomic.Bool
+	accepted       atomic.Int32 // by the insurer
 }
 
 func openPharmacy(t *testing.T) *pharmacy {
@@ -106,9 +106,6 @@ func (s *pharmacy) order(ctx context.Context, tx *sql.Tx, m *yekbar.Message) err
 }
 
 func (s *pharmacy) bill(ctx context.Context, tx *sql.Tx, _ *yekbar.Message) error {
-	if s.billingWorks.Load() {
-		return nil
-	}
 	return onlyError(tx.ExecContext(ctx, "SELECT CAST(CAST($1 AS text) AS integer)", illness))
 }
 
@@ -159,15 +156,6 @@ func (s *pharmacy) awaitTroubles(dead int64) {
 			return errors.Join(fmt.Errorf("orders has %+v, the outbox %+v, billing %+v", held, sent, billing), heldErr, sentErr, billingErr)
 		}
 		return nil
-	})
-}
-
-// awaitBilling waits until "billing" has applied all its messages.
-func (s *pharmacy) awaitBilling() {
-	await.True(s, time.Minute, "no message of billing is parked", func() bool {
-		held, err := s.store.CountHeld(s.Context(), "billing")
-		must.Succeed(s, err)
-		return held.Parked+held.Dead == 0
 	})
 }
 

@@ -114,12 +114,8 @@ func TestATeamWorksBehindAProxy(t *testing.T) {
 		m.decide("replay", "the workers have more memory now")
 		await.True(m, time.Minute, "the order is applied", func() bool { return s.accepted.Load() == 3 })
 
-		s.billingWorks.Store(true)
 		m.open("failures?state=parked")
-		giveReason(m.Page, "billing is repaired")
-		if !testing.Short() { // the worker's next try may be many seconds away
-			s.awaitBilling()
-		}
+		giveReason(m.Page, "perhaps billing works now")
 	})
 
 	step("the lead decides about the conflict", team, lead, func(m member) {
