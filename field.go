@@ -32,24 +32,35 @@ type Field func(*Message) (string, error)
 //
 // For your own tables, [CauseFrom] has the message's identity.
 func (f Field) ID(m *Message) (source, id string, err error) {
+	if m == askPlace {
+		return "", f.place(), nil
+	}
+
 	id, err = f(m)
 	return "", id, err
 }
 
 // FromHeader reads a header, whose name may be in any case. Two different values are an error. A
 // missing header is treated like a missing value in [FromJSON].
-func FromHeader(name string) Field {
-	return func(m *Message) (string, error) {
-		const anyCase = true
-		value, ok := m.Header.only(name, anyCase)
-		if !ok {
-			return "", fmt.Errorf("the header %q has several values", name)
-		}
-		if value == "" {
-			return "", absentError(fmt.Sprintf("the header %q is missing", name))
-		}
-		return value, nil
+func FromHeader(name string) Field { return headerField(name).read }
+
+type headerField string
+
+func (h headerField) read(m *Message) (string, error) {
+	name := string(h)
+	if m == askPlace {
+		return headerPlace(name), nil
 	}
+
+	const anyCase = true
+	value, ok := m.Header.only(name, anyCase)
+	if !ok {
+		return "", fmt.Errorf("the header %q has several values", name)
+	}
+	if value == "" {
+		return "", absentError(fmt.Sprintf("the header %q is missing", name))
+	}
+	return value, nil
 }
 
 // An absentError reports a readable message that lacks a field.
@@ -76,23 +87,30 @@ func isAbsent(err error) bool { return err != nil && errors.As(err, new(absentEr
 //
 // For Config.ID, see [Field.ID]: Message.ID is not filled with the value.
 func FromJSON(path string, more ...string) Field {
-	paths := append([]string{path}, more...)
-	return func(m *Message) (string, error) {
-		values, err := jsonValues(m.Payload, paths...)
-		if err != nil && !isGarbled(err) {
-			return "", err
-		}
+	return append(jsonField{path}, more...).read
+}
 
-		for i, v := range values {
-			if v == "" {
-				return "", absentError(fmt.Sprintf("the field %q is empty", paths[i]))
-			}
-			if len(values) > 1 {
-				values[i] = commaEscaper.Replace(v)
-			}
-		}
-		return strings.Join(values, ","), err
+type jsonField []string
+
+func (paths jsonField) read(m *Message) (string, error) {
+	if m == askPlace {
+		return paths.place(), nil
 	}
+
+	values, err := jsonValues(m.Payload, paths...)
+	if err != nil && !isGarbled(err) {
+		return "", err
+	}
+
+	for i, v := range values {
+		if v == "" {
+			return "", absentError(fmt.Sprintf("the field %q is empty", paths[i]))
+		}
+		if len(values) > 1 {
+			values[i] = commaEscaper.Replace(v)
+		}
+	}
+	return strings.Join(values, ","), err
 }
 
 // commaEscaper is a part of claim keys, so it must never change.
