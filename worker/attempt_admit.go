@@ -56,9 +56,6 @@ func (a *attempt) admit() bool {
 	}
 
 	for _, j := range jobs {
-		if a.w.deploy.MayBeRenamed() {
-			a.w.deploy.WarnIfRenamed(a.ctx, j.storedClaim())
-		}
 		if j.lost() {
 			continue
 		}

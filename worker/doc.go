@@ -147,8 +147,7 @@
 //
 // At the start, a restore shows only if the broker keeps acknowledged messages, as Kafka,
 // NATS JetStream and Redis streams do. With RabbitMQ, SQS or MQTT, only a worker that runs
-// through the restore notices it. With Config.TakesOver, the start only logs it. So after
-// any restore, run yekbar recover.
+// through the restore notices it. So after any restore, run yekbar recover.
 //
 // # Shutdown
 //

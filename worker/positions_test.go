@@ -34,11 +34,12 @@ func TestRestoredDatabase(t *testing.T) {
 			if err != nil || at[topic] != "200" {
 				return fmt.Errorf("the backup has the positions %v, %w", at, err)
 			}
-			c := worker.Config{}
-			if twin {
-				c.TakesOver = "the wrong reason"
+			if twin { // the positions hide the gap
+				if err := l.store.SavePositions(t.Context(), "inventory", map[string]string{topic: "300"}); err != nil {
+					return err
+				}
 			}
-			if err := l.runBriefly(yekbar.Config{}, c); !errors.Is(err, yekbar.ErrBehindBroker) {
+			if err := l.runBriefly(yekbar.Config{}, worker.Config{}); !errors.Is(err, yekbar.ErrBehindBroker) {
 				return fmt.Errorf("Run returned %w, want ErrBehindBroker", err)
 			}
 			if err := l.broker.Source(topic).(broker.Positioner).Rewind(t.Context(), at); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -19,7 +20,7 @@ import (
 // again, so the error must not advise one.
 func TestRenamedWithoutFormerNames(t *testing.T) {
 	checkError := func(err error, want, not string) error {
-		if !errors.Is(err, yekbar.ErrBehindBroker) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), not) {
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), not) {
 			return fmt.Errorf("Run returned %w, want an error with %q and without %q", err, want, not)
 		}
 		return nil
@@ -37,16 +38,12 @@ func TestRenamedWithoutFormerNames(t *testing.T) {
 					}
 				}
 			}
-			refused := l.runBriefly(yekbar.Config{}, worker.Config{})
-			former := (*yekbar.FormerNameError)(nil)
-			if !errors.As(refused, &former) || former.Former != "stock" || former.Consumer != "inventory" {
-				return fmt.Errorf("Run returned %w, want a FormerNameError", refused)
-			}
-			return checkError(refused, `FormerNames: []string{"stock"}`, "--broker URL")
+			return checkError(l.runBriefly(yekbar.Config{}, worker.Config{}), `FormerNames: []string{"stock"}`, "--broker URL")
 		}},
 		{"it does so also if the consumer ran under its new name before", func(t *testing.T, twin bool) error {
 			l := newLab(t, nil)
-			if err := errors.Join(l.consumeAs("inventory", messages(5)...), l.consumeAs("stock", &yekbar.Message{ID: "m-6"})); err != nil {
+			confirmed := l.store.ChangeSettings(t.Context(), "stock", (*settings.Settings).Confirm)
+			if err := errors.Join(confirmed, l.consumeAs("inventory", messages(5)...), l.consumeAs("stock", &yekbar.Message{ID: "m-6"})); err != nil {
 				return err
 			}
 			if twin {
@@ -54,7 +51,12 @@ func TestRenamedWithoutFormerNames(t *testing.T) {
 					return err
 				}
 			}
-			return checkError(l.runBriefly(yekbar.Config{}, worker.Config{}), `FormerNames: []string{"stock"}`, "--broker URL")
+			refused := l.runBriefly(yekbar.Config{}, worker.Config{})
+			former := (*yekbar.FormerNameError)(nil)
+			if !errors.As(refused, &former) || former.Former != "stock" || former.Consumer != "inventory" {
+				return fmt.Errorf("Run returned %w, want a FormerNameError", refused)
+			}
+			return checkError(refused, `FormerNames: []string{"stock"}`, "--broker URL")
 		}},
 		{"a consumer without any claims is not told to rewind", func(t *testing.T, twin bool) error {
 			l := newLab(t, nil)
@@ -70,29 +72,30 @@ func TestRenamedWithoutFormerNames(t *testing.T) {
 			}
 			return checkError(l.runBriefly(yekbar.Config{}, worker.Config{}), "TakesOver", "--broker URL")
 		}},
-		{"a consumer whose name and subscription are new warns that another one has handled its messages", func(t *testing.T, twin bool) error {
-			l, next := newLab(t, func(c *broker.Capabilities) { c.Subscription = "mem orders/stock" }), newLab(t, func(c *broker.Capabilities) { c.Subscription = "mem orders/inventory" })
+	})
+}
+
+// Without a service, a new consumer knows only the workers that run in its process.
+func TestANewConsumerWithoutAService(t *testing.T) {
+	prove(t, []guarantee{
+		{"it starts beside the old one, also if that one starts later", func(t *testing.T, twin bool) error {
+			const old = "the only consumer with this name"
+			l := newLab(t, func(c *broker.Capabilities) { c.Subscription = "mem orders/stock" })
+			next := newLab(t, func(c *broker.Capabilities) { c.Subscription = "mem orders/inventory" })
 			next.store = l.store
-			ms := messages(5)
-			if err := l.consumeAs("stock", ms...); err != nil {
+			if err := l.consumeAs(old, messages(5)...); err != nil {
 				return err
 			}
-			if twin {
-				ms = []*yekbar.Message{{ID: "m-6"}}
-			}
-			publish(t, next.broker, ms...)
-			var log strings.Builder
-			for range 2 {
-				p := next.start(applyAll, yekbar.Config{}, worker.Config{Concurrency: 1, Logger: logTo(&log)})
-				runFor(time.Minute)
-				if err := p.stop(); err != nil {
+
+			p := next.start(applyAll, yekbar.Config{}, worker.Config{})
+			runFor(time.Second)
+			if !twin { // without the old consumer, this is a rename
+				if err := l.consumeAs(old); err != nil {
 					return err
 				}
 			}
-			if n := strings.Count(log.String(), "FormerNames"); n != 1 || !strings.Contains(log.String(), "other=stock") {
-				return fmt.Errorf("the log has %d warnings, want 1: %s", n, log.String())
-			}
-			return nil
+			runFor(time.Minute)
+			return p.stop()
 		}},
 	})
 }

@@ -17,7 +17,7 @@ type consumersCommands struct {
 
 type consumersConfirmCommand struct {
 	changeFlags
-	Identity     bool   `help:"Accept another Config.Scope or Config.ID, and end the warnings about changed settings."`
+	Identity     bool   `help:"Accept another Config.Scope or Config.ID, or a new consumer that looks renamed, and end the warnings about changed settings."`
 	Loss         bool   `help:"You have dealt with the messages that the broker has lost: end their alarm."`
 	Removed      bool   `help:"The consumer, effect or HTTP handler no longer runs, on purpose: stop missing its workers."`
 	Subscription string `placeholder:"NAME" help:"The new subscription, as the worker's error names it, such as 'nats ORDERS/inventory'."`
@@ -30,7 +30,9 @@ func (consumersConfirmCommand) Help() string {
 
 Confirm only if both subscriptions have the same messages, for example after a stream was renamed or moved.
 
-A worker also refuses a switch between no scope and ScopeTopic, and a scope or CloudEvents source that imported claims lack. A copy of an earlier message would take effect again. Use --identity only if no such copy can come, or if the handler also claims the old claim key. It allows one switch, within a week.
+A worker also refuses another Config.ID or Config.Scope, and a scope or CloudEvents source that imported claims lack. A copy of an earlier message would take effect again. Use --identity only if no such copy can come, or if the handler also claims the old claim key. It allows one switch, within a week.
+
+A new consumer is refused if it seems to replace another one, or has claims in other tables of the database. Use --identity only if it should handle the messages again, because it does other work. For a rename, set worker.Config.FormerNames instead.
 
 A claim from SQL is refused if it has a scope and the Go workers have none, or the reverse. Without Go workers it is compared with the first claim, and --identity ends that check.
 

@@ -51,7 +51,7 @@ func TestCommandsUseTheRememberedSettings(t *testing.T) {
 	}
 
 	s.want(2, "--subscription NAME or --identity", confirm...)
-	s.want(0, "one switch of its scope", append(confirm, "--identity")...)
+	s.want(0, "one start without its earlier claims", append(confirm, "--identity")...)
 	if got := stored(); got.Import != (settings.Import{}) || len(got.Changed) > 0 || got.ConfirmedAt.IsZero() {
 		t.Errorf("after the confirmation: %+v", got)
 	}

@@ -115,9 +115,9 @@ func TestAdviceAfterAnotherBranch(t *testing.T) {
 				failing.handler = first(failFor(time.Hour))
 				s.order(1)
 				s.deploy(failing)
+				s.ranElsewhere("mail")
 				s.deploy(release{})
 				s.pass(missed)
-				s.see(logs, looksRenamed)
 			},
 			ways: ways{"give it up": func(s *site) {
 				if _, err := s.operator().PlanConfirmRemoval(s.Context(), "mail"); !errors.Is(err, operate.ErrRefused) {

@@ -29,9 +29,9 @@ func TestAdviceOfChangedSettings(t *testing.T) {
 	}{
 		{"ScopeTopic is added", "its claims have no scope", refusal, plain, byTopic},
 		{"ScopeTopic is removed", "its claims were made with ScopeTopic", refusal, byTopic, plain},
-		{"a scope of one's own is added", "Config.Scope has changed", lasting, plain, byRegion},
-		{"an ID is set", "Config.ID or the IDs of the messages have changed", lasting, plain, idWithPrefix("a")},
-		{"an ID is edited", "Config.ID or the IDs of the messages have changed", lasting, idWithPrefix("a"), idWithPrefix("b")},
+		{"a scope of one's own is added", "Config.Scope has changed", refusal, plain, byRegion},
+		{"an ID is set", "Config.ID now takes them from a function", refusal, plain, idWithPrefix("a")},
+		{"an ID is edited", "other claim keys than before", refusal, idWithPrefix("a"), idWithPrefix("b")},
 		{"the retention is shorter", "Config.Retention is shorter than before", lasting, forever, plain},
 		{"Entity is removed", "Config.Entity is no longer set", lasting, versioned, plain},
 		{"Rate is removed", "Config.Rate is no longer set", lasting, limited, plain},

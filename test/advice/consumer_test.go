@@ -177,9 +177,6 @@ func TestAdviceAboutIDs(t *testing.T) {
 			ways: ways{"FirstID": func(s *site) {
 				s.current.config.ID = yekbar.FirstID(yekbar.IDFromTransport, yekbar.FromJSON("order").ID)
 				restart(s)
-				s.see(lasting, "Config.ID or the IDs of the messages have changed")
-				confirmIdentity(s)
-
 				replayAll(s)
 				s.sendCopies()
 			}},
@@ -203,7 +200,6 @@ func (s *site) changeScope(scope func(*yekbar.Message) string, confirmFirst bool
 	next.worker.TakesOver = "the scope changes"
 	deploying(next)(s)
 
-	next.worker.TakesOver = ""
 	s.deploy(next)
 	s.sendCopies()
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -31,14 +32,19 @@ func withoutHistory(source broker.Source) broker.Source {
 	return unwrappingSource{source, struct{ broker.Distinct }{source.(broker.Distinct)}}
 }
 
-const looksRenamed = "this consumer is new, and another one has handled its messages before"
+const looksRenamed = `the consumer is new, and seems to replace "stock"`
 
-// startMailer gives the other service a subscription of its own. Its first start logs one line,
-// because a rolling rename looks the same.
+// startMailer gives the other program a subscription of its own.
 func startMailer(s *site) {
+	s.ranElsewhere("stock")
 	s.start(mailer("mails"))
 	s.pass(moment)
-	s.see(logs, "If both consumers should handle the messages, ignore this")
+}
+
+// doOtherWork confirms that the consumer of the mailer is new.
+func doOtherWork(s *site) {
+	plan, err := s.told("yekbar consumers confirm mail --identity --reason TEXT").PlanConfirmIdentity(s.Context(), "mail", nil)
+	apply(s, plan, err)
 }
 
 func TestAdviceAboutRenames(t *testing.T) {
@@ -59,20 +65,42 @@ func TestAdviceAboutRenames(t *testing.T) {
 		},
 		{
 			name: "a new name, on a broker that keeps no acknowledged messages",
-			says: "another consumer has read this queue before",
-			in:   logs,
+			says: looksRenamed,
+			in:   refusal,
 			cause: steps(
-				deploying(release{source: withoutHistory}), (*site).stopAll, waiting(soon),
-				deploying(release{consumer: "inventory", source: withoutHistory}),
+				deploying(release{source: withoutHistory}), (*site).stopAll, waiting(soon), (*site).sendCopies,
+				deploying(release{consumer: "inventory", source: withoutHistory}), restart,
 			),
-			ways: ways{"FormerNames": steps(deploying(renamed), waiting(soon), (*site).sendCopies)},
+			ways: ways{"FormerNames": nameFormer, "go back": deploying(release{})},
 		},
 		{
 			name:  "a new name after the old one",
-			says:  `which was handled under the name "stock"`,
+			says:  looksRenamed,
 			in:    refusal,
 			cause: steps(deploying(release{}), (*site).stopAll, waiting(soon), deploying(release{consumer: "inventory"})),
 			ways:  ways{"FormerNames": nameFormer, "go back": deploying(release{})},
+		},
+		{
+			name: "a new name in another program, with TakesOver left in the code",
+			says: looksRenamed,
+			in:   refusal,
+			cause: func(s *site) {
+				steps(deploying(takingOver), (*site).stopAll, waiting(soon), (*site).sendCopies)(s)
+				s.ranElsewhere("stock")
+				s.deploy(release{consumer: "inventory", worker: takingOver.worker})
+			},
+			ways: ways{"FormerNames": nameFormer},
+		},
+		{
+			name: "a new name right after an upgrade from the last release",
+			says: looksRenamed,
+			in:   refusal,
+			cause: func(s *site) {
+				steps(deploying(release{}), (*site).stopAll, waiting(soon))(s)
+				s.changeSettings("stock", func(stored *settings.Settings) { stored.Program = "" })
+				s.deploy(release{consumer: "inventory", subscription: "inventory"})
+			},
+			ways: ways{"go back": deploying(release{})},
 		},
 		{
 			name:  "the old name after a rename",
@@ -92,16 +120,28 @@ func TestAdviceAboutRenames(t *testing.T) {
 			ways:  ways{"take it back": deploying(release{caller: formerly("pay")})},
 		},
 		{
-			name: "a new name with a new subscription",
-			says: looksRenamed,
-			in:   logs,
-			cause: func(s *site) {
-				deploying(release{})(s)
-				// The warning stops nothing. Only what has not been applied by then can be saved.
-				notYet := first(func(context.Context, *yekbar.Message) error { return errDown })
-				s.deploy(release{consumer: "inventory", subscription: "inventory", handler: notYet})
+			name:  "a new name with a new subscription",
+			says:  looksRenamed,
+			in:    refusal,
+			cause: steps(deploying(release{}), deploying(release{consumer: "inventory", subscription: "inventory"}), restart),
+			ways: ways{
+				"FormerNames": deploying(release{consumer: "inventory", subscription: "inventory", worker: formerly("stock")}),
+				"go back":     deploying(release{}),
 			},
-			ways: ways{"FormerNames": deploying(release{consumer: "inventory", subscription: "inventory", worker: formerly("stock")})},
+		},
+		{
+			name:  "the same in a rolling deploy",
+			says:  looksRenamed,
+			in:    refusal,
+			cause: both(release{}, release{consumer: "inventory", subscription: "inventory"}),
+			ways:  ways{"go back": stopSecond},
+		},
+		{
+			name:  "a new consumer in another process of the same program",
+			says:  looksRenamed,
+			in:    refusal,
+			cause: both(release{}, mailer("mails")),
+			ways:  ways{"confirm it": steps(doOtherWork, replaceSecond(mailer("mails")))},
 		},
 		{
 			name: "ordered effects in a rolling rename",
@@ -198,6 +238,26 @@ func otherBroker() *membroker.Broker {
 	return membroker.New(membroker.Config{Capabilities: caps})
 }
 
+func TestOneConfirmationLetsANewConsumerInheritASubscription(t *testing.T) {
+	onSite(t, "although its acknowledged messages have no claims", func(s *site) {
+		steps(deploying(release{}), (*site).stopAll, waiting(soon))(s)
+		s.deploy(mailer("orders"))
+		s.see(refusal, looksRenamed)
+
+		doOtherWork(s)
+		s.deployTwice(mailer("orders"))
+		s.wantNone("Run", s.refusals())
+
+		// The confirmation is used up.
+		s.order(3)
+		s.pass(moment)
+		byTopic := mailer("orders")
+		byTopic.config.Scope = yekbar.ScopeTopic
+		s.deploy(byTopic)
+		s.see(refusal, "its claims have no scope")
+	})
+}
+
 func TestNoFalseAlarmAboutNames(t *testing.T) {
 	onSite(t, "a consumer of another broker is just starting", func(s *site) {
 		// It has got this far, and has not stored its broker yet.
@@ -213,6 +273,7 @@ func TestNoFalseAlarmAboutNames(t *testing.T) {
 
 	onSite(t, "other messages have the same IDs", func(s *site) {
 		deploying(release{})(s)
+		s.ranElsewhere("stock")
 
 		letters := otherBroker()
 		must.Succeed(s, letters.Publisher().Publish(s.Context(), []*yekbar.Message{{ID: "1", Topic: "letters", Payload: []byte("Dear Ada")}}))

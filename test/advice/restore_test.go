@@ -106,34 +106,17 @@ func TestAdviceOfMissingClaims(t *testing.T) {
 				s.skip(3)
 				s.deploy(release{})
 			},
-			ways: ways{"take over, and remove that when told": func(s *site) {
-				s.deploy(takingOver)
-				s.wantQuiet()
-				s.pass(soon)
-				s.see(lasting, "Config.TakesOver is still set")
-				s.deploy(release{})
-			}},
-		},
-		{
-			name: "TakesOver is set at a later start",
-			says: "Config.TakesOver is still set",
-			in:   lasting,
-			cause: func(s *site) {
-				s.skip(3)
-				s.deploy(takingOver)
-				deploying(takingOver)(s)
+			ways: ways{
+				"take over":                  steps(deploying(takingOver), restart),
+				"take over, and remove that": steps(deploying(takingOver), deploying(release{})),
 			},
-			ways: ways{"remove it": deploying(release{})},
 		},
 		{
-			name:  "TakesOver hides a restore",
-			says:  "Config.TakesOver lets the worker go on",
-			in:    logs,
-			cause: restoring(takingOver),
-			ways: ways{"remove it, and recover to the positions in the log": func(s *site) {
-				s.current = release{}
-				recoverFully(s)
-			}},
+			name:  "the database was restored, and TakesOver is still set",
+			says:  "the database was probably restored",
+			in:    refusal,
+			cause: steps(func(s *site) { s.skip(3) }, restoring(takingOver)),
+			ways:  ways{"recover": recoverFully},
 		},
 		{
 			name: "the claims were emptied under a running worker",

@@ -41,10 +41,19 @@ func (w *world) startTooEarly() {
 			return
 		}
 		w.log("*** the backup lacks %s, which is acknowledged", acknowledged[i].Payload)
-		p = w.newMistaken(&mistake{"a start before the recovery", w.releases[0], consumerRole, yekbar.ErrBehindBroker.Error(), func() bool { return true }})
+
+		// TakesOver may have stayed in the code. It has lapsed if the backup shows the consumer at work.
+		r := w.releases[0]
+		hasClaims := must.Get(w.orders.db.HasClaims(background, w.storedName(consumerRole), time.Time{}))
+		if len(saved) > 0 && hasClaims && !w.confirmed && !w.on["mistakes"] && pick(w.random, true, false) {
+			r.takesOver = "a move long ago"
+			w.occurred("TakesOver has lapsed")
+		}
+
+		p = w.newMistaken(&mistake{"a start before the recovery", r, consumerRole, yekbar.ErrBehindBroker.Error(), func() bool { return true }})
 		p.exposed = pick(w.random, true, false)
 		// With a function of the user, the gap may also come from other keys.
-		evident = len(saved) > 0 && !w.scopeIsFree() && !slices.ContainsFunc(w.all, func(p *process) bool { return p.release.ownID })
+		evident = len(saved) > 0 && !w.confirmed && !slices.ContainsFunc(w.all, func(p *process) bool { return p.release.ownID || p.release.fallback })
 	})
 	if p == nil {
 		return

@@ -37,13 +37,11 @@ func (w *world) nextRelease(r release) release {
 	for i := 0; i < 2 && w.on["settings"]; i++ {
 		switch first := w.firstRelease(); pick(w.random, "ID", "Scope", "Retention", "Entity", "Rate") {
 		case "ID":
-			r.ownID = !r.ownID || first.ownID
+			r.fallback = !r.fallback
 		case "Scope":
-			if r.scope = pick(w.random, "own", "global", first.scope); r.scope == "global" && w.on["topic"] {
-				r.scope = "topic"
-			}
-			if r.scope == "global" && w.on["origins"] { // it would make twins duplicates
-				r.scope = "own"
+			// With "topic" that would be another scope, and with "origins" it would make twins duplicates.
+			if !w.on["topic"] && !w.on["origins"] {
+				r.scope = pick(w.random, "", "global")
 			}
 		case "Retention":
 			r.keepsLong = !r.keepsLong

@@ -19,8 +19,10 @@ type mistake struct {
 	visible func() bool // Yekbar can know of the mistake; it needs the lock
 }
 
-// rival is the name of a second consumer of the orders' queue.
-const rival = "rival"
+const (
+	rival      = "rival"      // the name of a second consumer of the orders' queue
+	undeclared = "undeclared" // the name of the orders' consumer after a rename without FormerNames
+)
 
 // deployMistake starts a wrong release.
 func (w *world) deployMistake() {
@@ -29,8 +31,11 @@ func (w *world) deployMistake() {
 		if w.halted || !w.on["mistakes"] {
 			return
 		}
-		possible := slices.DeleteFunc([]*mistake{w.switchedScope(), w.oldBinary(consumerRole), w.oldBinary(effectRole), w.secondConsumer(), w.editedID()},
-			func(m *mistake) bool { return m == nil })
+		possible := []*mistake{
+			w.switchedScope(), w.otherHeader(), w.editedID(),
+			w.oldBinary(consumerRole), w.oldBinary(effectRole), w.secondConsumer(), w.forgottenRename(),
+		}
+		possible = slices.DeleteFunc(possible, func(m *mistake) bool { return m == nil })
 		if len(possible) > 0 {
 			p = w.newMistaken(pick(w.random, possible...))
 		}
@@ -87,13 +92,14 @@ func (p *process) refusedRightly(err error) bool {
 		p.occurred("refused: " + m.name)
 		return true
 	}
-	return p.makesOtherKeys() && isGap(err)
+	return p.makesOtherKeys() && (isGap(err) || strings.Contains(err.Error(), "--identity") || strings.Contains(err.Error(), "already reads"))
 }
 
 // makesOtherKeys reports whether the process can't find the claims of the others.
 func (p *process) makesOtherKeys() bool {
 	r := p.release
-	return r.otherKeys || r.name[consumerRole] == rival || r.scope != "own" && (r.scope == "topic") != p.on["topic"]
+	isRenamed := r.name[consumerRole] == rival || r.name[consumerRole] == undeclared
+	return r.otherKeys || r.otherHeader || isRenamed || (r.scope == "topic") != p.on["topic"]
 }
 
 func (w *world) switchedScope() *mistake {
@@ -101,17 +107,36 @@ func (w *world) switchedScope() *mistake {
 	if r.scope = "topic"; w.on["topic"] {
 		r.scope = pick(w.random, "", "global")
 	}
-	// If the switch were accepted, the right releases would be refused from then on.
-	if w.memory.started[consumerRole] == nil || w.scopeIsFree() || !w.hasLastingClaim() {
+	if !w.keysAreFixed() {
 		return nil
 	}
 	return &mistake{"a switched scope", r, consumerRole, "--identity", func() bool { return true }}
 }
 
-// scopeIsFree reports whether a switch of the scope may be accepted.
-func (w *world) scopeIsFree() bool {
-	isOwn := func(r release) bool { return r.scope == "own" }
-	return w.confirmed || slices.ContainsFunc(w.releases, isOwn) || slices.ContainsFunc(w.all, func(p *process) bool { return isOwn(p.release) })
+func (w *world) otherHeader() *mistake {
+	r := w.releases[0]
+	r.otherHeader = true
+	if !w.keysAreFixed() {
+		return nil
+	}
+	return &mistake{"an ID from another header", r, consumerRole, "--identity", func() bool { return true }}
+}
+
+// keysAreFixed reports whether a worker must refuse another Config.ID or Config.Scope. If it accepted
+// one, the right releases would be refused from then on.
+func (w *world) keysAreFixed() bool {
+	return w.memory.started[consumerRole] != nil && !w.confirmed && w.hasLastingClaim()
+}
+
+// forgottenRename gives the consumer a new name, whether or not its workers run. It is not tried
+// during a declared rename, which moves the settings before the claims.
+func (w *world) forgottenRename() *mistake {
+	r := w.releases[0]
+	if w.memory.started[consumerRole] == nil || !w.hasLastingClaim() || w.on["rename"] {
+		return nil
+	}
+	r.name[consumerRole] = undeclared
+	return &mistake{"a forgotten rename", r, consumerRole, "seems to replace", func() bool { return true }}
 }
 
 // hasLastingClaim reports whether the consumer has a claim that stays for some minutes.
@@ -140,9 +165,15 @@ func (w *world) secondConsumer() *mistake {
 	}}
 }
 
-// editedID must raise no alarm, although its worker finds no claims.
+// editedID must raise no alarm, although its worker finds no claims. The settings show the edit only
+// if the right releases have no function.
 func (w *world) editedID() *mistake {
 	r := w.releases[0]
+	shows := !r.ownID
+	if shows && !w.keysAreFixed() {
+		return nil
+	}
+
 	r.ownID, r.otherKeys = true, true
-	return &mistake{"an edited ID", r, consumerRole, "other claim keys", func() bool { return false }}
+	return &mistake{"an edited ID", r, consumerRole, "other claim keys", func() bool { return shows }}
 }

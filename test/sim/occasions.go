@@ -63,10 +63,11 @@ var occasions = map[string]uint64{
 	"refused: an edited ID":                       1000,
 	"refused: an old binary":                      200,
 	"warned: Entity":                              1000,
-	"warned: ID":                                  200,
 	"warned: Rate":                                200,
 	"warned: Retention":                           1000,
-	"warned: Scope":                               1000,
+	"refused: a forgotten rename":                 1000,
+	"refused: an ID from another header":          1000,
+	"TakesOver has lapsed":                        1000,
 }
 
 // occurred needs the lock.

@@ -67,13 +67,12 @@ type process struct {
 	silentAt           time.Time // of its last call that never returns
 	cutOff             bool      // none of its calls returns
 
-	heard       [2]time.Time        // by role: its last stored row of minutes; zero after a stop
-	heardSince  [2]time.Time        // by role: since then, its rows have shown that it runs
-	askedAt     time.Time           // whether its consumer is paused
-	outdated    [2]bool             // by role: a rename has taken its name
-	foundClaims bool                // the consumer had some when the process started
-	owed        map[string][]string // by consumer: the settings whose change it has stored
-	logged      []string            // the settings whose change it has logged
+	heard      [2]time.Time        // by role: its last stored row of minutes; zero after a stop
+	heardSince [2]time.Time        // by role: since then, its rows have shown that it runs
+	askedAt    time.Time           // whether its consumer is paused
+	outdated   [2]bool             // by role: a rename has taken its name
+	owed       map[string][]string // by consumer: the settings whose change it has stored
+	logged     []string            // the settings whose change it has logged
 }
 
 const longestFreeze = 100 * time.Second
@@ -134,7 +133,7 @@ func (w *world) newBareProcess(slot int, name string) *process {
 // newProcess needs the lock.
 func (w *world) newProcess(slot int, name string, r release) *process {
 	p := w.newBareProcess(slot, name)
-	p.release, p.foundClaims = r, w.hasLastingClaim()
+	p.release = r
 	for of, former := range w.memory.former {
 		p.outdated[of] = former == r.name[of] && !r.renamed[of]
 	}

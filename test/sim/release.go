@@ -41,9 +41,11 @@ type release struct {
 	takesOver string
 	renamed   [2]bool // the role has its other name in FormerNames
 
-	scope                    string // "", "global", "topic", or "own": a function that keeps the keys
+	scope                    string // "", "global" or "topic"
 	ownID                    bool   // a function that keeps the keys
 	otherKeys                bool   // it doesn't keep them
+	otherHeader              bool   // the ID is in a header that no message has
+	fallback                 bool   // FirstID also looks into that header
 	keepsLong, entity, rated bool
 }
 
@@ -84,19 +86,19 @@ func (p *process) consumerConfig(c yekbar.Config) yekbar.Config {
 		c.Scope = yekbar.ScopeGlobal
 	case "topic":
 		c.Scope = yekbar.ScopeTopic
-	case "own":
-		c.Scope = func(m *yekbar.Message) string {
-			if p.on["topic"] {
-				return m.Topic
-			}
-			return ""
-		}
 	}
 	switch {
 	case r.otherKeys:
 		c.ID = func(m *yekbar.Message) (string, string, error) { return "other", m.ID, nil }
+	case r.otherHeader:
+		c.ID = yekbar.IDFromHeader("other")
 	case r.ownID:
 		c.ID = p.idOf
+	default:
+		c.ID = yekbar.IDFromTransport
+	}
+	if r.fallback {
+		c.ID = yekbar.FirstID(c.ID, yekbar.IDFromHeader("other"))
 	}
 	switch {
 	case p.on["retention"] && r.keepsLong:

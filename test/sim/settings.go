@@ -11,9 +11,8 @@ import (
 
 // memory is what the database should remember of each role. A restore takes it back.
 type memory struct {
-	former   [2]string   // the name that it has lost last
-	started  [2]*release // of the last worker that has stored its settings
-	unwarned *release    // the consumer's last release before the warnings of its claim keys
+	former  [2]string   // the name that it has lost last
+	started [2]*release // of the last worker that has stored its settings
 }
 
 func (s store) ReadSettings(ctx context.Context) (map[string]settings.Settings, time.Time, error) {
@@ -57,39 +56,32 @@ func risks(of role, from, to release) map[string]bool {
 		return map[string]bool{"Rate": from.rated && !to.rated}
 	}
 	return map[string]bool{
-		"ID": from.ownID != to.ownID, "Scope": (from.scope == "own") != (to.scope == "own"),
-		"Retention": from.keepsLong && !to.keepsLong, "Entity": from.entity && !to.entity,
+		"Retention": from.keepsLong && !to.keepsLong,
+		"Entity":    from.entity && !to.entity,
 	}
 }
 
-var warnedSettings = []string{"ID", "Scope", "Retention", "Entity", "Rate"}
+var warnedSettings = []string{"Retention", "Entity", "Rate"}
 
 // checkStart checks the warnings that are stored before and after a worker's start. It needs
 // the lock.
 func (p *process) checkStart(consumer string, before, after map[string]time.Time, now time.Time) {
 	var due, undone map[string]bool
-	var keysAreBack bool
 	of, ok := roleOf(consumer)
 	if ok && consumer == p.storedName(of) {
 		if last := p.memory.started[of]; last != nil {
 			due, undone = risks(of, *last, p.release), risks(of, p.release, *last)
 		}
-		if of == consumerRole {
-			keysAreBack = p.returnsToFormerKeys(before)
-		}
 		p.memory.started[of] = &p.release
 	}
 	for _, field := range warnedSettings {
-		ofKeys := field == "ID" || field == "Scope"
 		switch {
-		case after[field].Equal(now) && (due[field] || field == "ID" && p.release.otherKeys):
+		case after[field].Equal(now) && due[field]:
 			p.occurred("warned: " + field)
 			p.owed[consumer] = append(p.owed[consumer], field)
-		case ofKeys && keysAreBack && after[field].IsZero():
-			p.occurred("a rollback ends a warning")
-		case due[field] && (!ofKeys || p.foundClaims && p.hasLastingClaim()):
+		case due[field]:
 			p.violate("no warning", "%s has changed %s of %s", p.name, field, consumer)
-		case undone[field] && !ofKeys:
+		case undone[field]:
 			if !after[field].IsZero() {
 				p.violate("false warning", "%s has undone the change of %s, but the warning stays", p.name, field)
 			} else if !before[field].IsZero() {
@@ -101,20 +93,6 @@ func (p *process) checkStart(consumer string, before, after map[string]time.Time
 			p.violate("no warning", "the start of %s has ended the warning of %s", p.name, field)
 		}
 	}
-}
-
-// returnsToFormerKeys reports whether a start undoes the changes of the claim keys that are
-// warned of. It needs the lock.
-func (p *process) returnsToFormerKeys(warned map[string]time.Time) bool {
-	if warned["ID"].IsZero() && warned["Scope"].IsZero() {
-		p.memory.unwarned = p.memory.started[consumerRole]
-		return false
-	}
-	if p.memory.unwarned == nil {
-		return false
-	}
-	differs := risks(consumerRole, *p.memory.unwarned, p.release)
-	return !differs["ID"] && !differs["Scope"]
 }
 
 // confirm is a person who accepts the changed settings.

@@ -44,10 +44,6 @@ func (l logReader) Handle(ctx context.Context, r slog.Record) error {
 		p.locked(func() { p.checkLogged(line, p.lostClaims || p.looksRestored) })
 	case strings.Contains(line, "all its claims are gone"):
 		p.locked(func() { p.checkLogged(line, p.lostClaims) })
-	case strings.Contains(line, "has read this queue before"):
-		p.locked(func() { p.checkLogged(line, p.mistake != nil) })
-	case strings.Contains(line, "this consumer is new"):
-		p.locked(func() { p.checkLogged(line, false) })
 	case strings.HasPrefix(line, "Config.") && strings.Contains(line, "--identity"):
 		field, _, _ := strings.Cut(strings.TrimPrefix(line, "Config."), " ")
 		p.locked(func() {

@@ -52,7 +52,7 @@ type world struct {
 	releases  []release  // by slot
 	memory    memory
 	renames   int
-	confirmed bool // a person may have allowed a switch of the scope
+	confirmed bool // a person may have allowed other claim keys
 
 	rivalCameFirst bool // a second consumer has registered while the right one may have seemed dead
 

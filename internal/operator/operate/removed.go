@@ -7,6 +7,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/records/prune"
+	"github.com/yekbar-go/yekbar/internal/records/survey"
 )
 
 // A consumer that was removed from the code looks like one whose workers have crashed. Only a
@@ -39,9 +40,6 @@ func (o *Operator) PlanConfirmRemoval(ctx context.Context, consumer string) (*Pl
 	}), nil
 }
 
-// removalLook is how many of a consumer's newest audit entries are searched for its removal.
-const removalLook = 1000
-
 // IsRemoved reports whether a person has confirmed a consumer's removal, and no worker has run
 // since. A parked message, an unknown call or a pause still needs attention, so then it is false.
 //
@@ -54,17 +52,10 @@ func (o *Operator) IsRemoved(ctx context.Context, c *Consumer, now time.Time) bo
 	return o.removedSince(ctx, c.Name, c.SeenAt.Time)
 }
 
-// removedSince reports whether a consumer's removal was confirmed after its last sign of life.
+// removedSince is survey.RemovedSince. If the audit log can't be read, it returns false.
 func (o *Operator) removedSince(ctx context.Context, consumer string, seenAt time.Time) bool {
-	for e, err := range o.store.Audit(ctx, yekbar.AuditFilter{Consumer: consumer, NoDetail: true, Limit: removalLook}) {
-		if err != nil || e.At.Before(seenAt) {
-			return false
-		}
-		if e.Action == audit.ConfirmRemoval {
-			return true
-		}
-	}
-	return false
+	removed, err := survey.RemovedSince(ctx, o.store, consumer, seenAt)
+	return removed && err == nil
 }
 
 // confirmTimeout limits the time in which an interrupted command still confirms a removal again.

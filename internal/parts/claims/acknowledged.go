@@ -142,6 +142,18 @@ func (r Reader) HasAcknowledged(ctx context.Context, m KeyedMessage) (bool, erro
 	return known, err
 }
 
+// IsDuplicate reports whether a copy of an acknowledged message would be a duplicate. An equal key
+// alone doesn't show that, because an event's number may equal the number of some order.
+func (r Reader) IsDuplicate(ctx context.Context, m *yekbar.Message) (bool, error) {
+	claim, err := r.identify(described.Strip(m))
+	if err != nil {
+		return false, nil //nolint:nilerr // a message without an ID is no duplicate
+	}
+
+	stored, known, err := r.Find(ctx, claim.MessageID)
+	return known && claim.Conflict(stored) == nil, err
+}
+
 // storedFunc returns a function that reports whether the database has an acknowledged message.
 //
 // It finds more than [Reader.HasAcknowledged]. A message for which Config.ID failed was held under

@@ -1,48 +1,134 @@
 package settings_test
 
 import (
+	"context"
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/parts/claims"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 )
 
-func TestASwitchOfTheScopeIsRefused(t *testing.T) {
+func identified(id yekbar.IDFunc) release { return release{config: yekbar.Config{ID: id}} }
+
+// meter publishes readings of a charger, which have IDs in several places.
+func (s *site) meter(first, last int) {
+	for n := first; n <= last; n++ {
+		m := &yekbar.Message{ID: fmt.Sprint(n), Topic: "orders", Payload: fmt.Appendf(nil, `{"charger":"C7","seq":%d,"day":3,"next":%d}`, n, n+1)}
+		m.Header.Add("event-id", fmt.Sprint("e", n))
+		m.Header.Add("trace-id", fmt.Sprint("t", n))
+		m.Header.Add(yekbar.OriginHeader, "north")
+		must.Succeed(s, s.broker.Publisher().Publish(s.Context(), []*yekbar.Message{m}))
+	}
+}
+
+// withoutHistory hides the acknowledged messages, which RabbitMQ and SQS don't keep.
+func (s *site) withoutHistory(r release) release {
+	r.source = plainSource{s.broker.Source("orders")}
+	return r
+}
+
+func TestOtherClaimKeysAreRefused(t *testing.T) {
 	renamed := renaming("inventory", "stock")
 	renamed.config.Scope = yekbar.ScopeTopic
-	for name, c := range map[string][2]release{
-		"added":         {{}, scoped(yekbar.ScopeTopic)},
-		"dropped":       {scoped(yekbar.ScopeTopic), {}},
-		"made global":   {scoped(yekbar.ScopeTopic), scoped(yekbar.ScopeGlobal)},
-		"with a rename": {{}, renamed},
+	bySeq := identified(yekbar.FromJSON("charger", "seq").ID)
+
+	for name, c := range map[string]struct {
+		before, after release
+		needsHistory  bool
+	}{
+		"ScopeTopic is added":         {after: scoped(yekbar.ScopeTopic)},
+		"ScopeTopic is dropped":       {before: scoped(yekbar.ScopeTopic)},
+		"ScopeTopic becomes global":   {before: scoped(yekbar.ScopeTopic), after: scoped(yekbar.ScopeGlobal)},
+		"ScopeTopic and a rename":     {after: renamed},
+		"a scope of one's own":        {after: scoped(tenant)},
+		"ScopeOrigin becomes another": {before: scoped(yekbar.ScopeOrigin), after: scoped(tenant)},
+		"an ID is set":                {after: bySeq},
+		"an ID is dropped":            {before: bySeq},
+		"a third path":                {before: bySeq, after: identified(yekbar.FromJSON("charger", "seq", "day").ID)},
+		"the paths change places":     {before: bySeq, after: identified(yekbar.FromJSON("seq", "charger").ID)},
+		"another header":              {before: identified(yekbar.IDFromHeader("event-id")), after: identified(yekbar.FromHeader("trace-id").ID)},
+		"a place in front":            {after: identified(yekbar.FirstID(yekbar.FromHeader("event-id").ID, yekbar.IDFromTransport))},
+		"paths become a function":     {before: bySeq, after: prefixed("a")},
+		"a function is edited":        {before: prefixed("a"), after: prefixed("b"), needsHistory: true},
 	} {
-		onSite(t, name, func(s *site) {
-			s.order(1, 3)
-			s.run(c[0])
-			s.order(1, 4)
-			s.wantRefusal(s.run(c[1]), "yekbar consumers confirm stock --identity")
-			s.wantLog(s.run(c[0]), "")
+		test := func(s *site, run func(release) *pod) {
+			s.meter(1, 3)
+			run(c.before)
+			s.meter(1, 4)
+			s.wantRefusal(run(c.after), "yekbar consumers confirm stock --identity")
+			s.wantRefusal(run(c.after), "would find no claim")
+			s.wantLog(run(c.before), "")
 			s.wantExact(4)
 
 			s.confirm()
-			s.run(c[0]) // a restart doesn't use the confirmation up
-			s.order(1, 1)
-			must.Succeed(s, s.run(c[1]).stop())
+			run(c.before) // a restart doesn't use the confirmation up
+			s.meter(1, 1)
+			must.Succeed(s, run(c.after).stop())
 			if s.booked("1") != 2 {
 				s.Error("without the refusal nothing is doubled, so this test can't fail")
 			}
-			back := c[1]
-			back.config = c[0].config
-			s.wantRefusal(s.run(back), "--identity")
+
+			// The confirmation was for one switch.
+			s.pass(2 * time.Hour)
+			s.meter(5, 5+claims.Sample)
+			s.wantLog(run(c.after), "")
+			back := c.after
+			back.config = c.before.config
+			s.wantRefusal(run(back), "--identity")
+		}
+
+		onSite(t, name, func(s *site) { test(s, s.run) })
+		if !c.needsHistory {
+			onSite(t, name+", without history", func(s *site) {
+				test(s, func(r release) *pod { return s.run(s.withoutHistory(r)) })
+			})
+		}
+	}
+
+	onSite(t, "the new IDs are those of other messages", func(s *site) {
+		s.meter(1, 3)
+		s.run(identified(yekbar.FromJSON("seq").ID))
+		must.Succeed(s, s.store.InTx(s.Context(), func(ctx context.Context, tx tx) error {
+			byHand := must.Get(yekbar.NewConsumer("stock", s.store, book, yekbar.Config{}))
+			_, err := byHand.ClaimTx(ctx, tx, &yekbar.Message{ID: "4"})
+			return err
+		}))
+		s.wantRefusal(s.run(identified(yekbar.FromJSON("next").ID)), `from the JSON field "seq", but Config.ID now takes them from the JSON field "next"`)
+	})
+}
+
+// The release 62827012 has stored only whether Config.ID is set.
+func TestSettingsWithoutThePlaceOfTheID(t *testing.T) {
+	bySeq := identified(yekbar.FromJSON("charger", "seq").ID)
+	for name, c := range map[string]struct {
+		before, after release
+		refused       bool
+	}{
+		"no ID":            {},
+		"the same ID":      {before: bySeq, after: bySeq},
+		"the same scope":   {before: scoped(yekbar.ScopeOrigin), after: scoped(yekbar.ScopeOrigin)},
+		"a fallback":       {after: identified(yekbar.FirstID(yekbar.IDFromTransport, bySeq.config.ID))},
+		"an ID is set":     {after: bySeq, refused: true},
+		"an ID is dropped": {before: bySeq, refused: true},
+	} {
+		onSite(t, name, func(s *site) {
+			s.meter(1, 3)
+			s.run(s.withoutHistory(c.before))
+			must.Succeed(s, s.store.ChangeSettings(s.Context(), "stock", func(stored *settings.Settings, _ time.Time) {
+				stored.IDFrom = ""
+				stored.ByOrigin = false
+			}))
+
+			if err := s.run(s.withoutHistory(c.after)).stop(); (err != nil) != c.refused {
+				s.Errorf("Run returned %v", err)
+			}
 		})
 	}
-	onSite(t, "but not without claims", func(s *site) {
-		s.run(release{})
-		s.wantLog(s.run(scoped(yekbar.ScopeTopic)), "")
-	})
 }
 
 func keeping(d time.Duration) release { return release{config: yekbar.Config{Retention: d}} }
@@ -52,33 +138,31 @@ func TestAChangedSettingIsWarnedOf(t *testing.T) {
 	for name, c := range map[string]struct {
 		before, after release
 		text          string
-		undoable      bool
 	}{
-		"ID set":            {release{}, prefixed("a"), "Config.ID", false},
-		"ID edited":         {prefixed("a"), prefixed("b"), "Config.ID", false},
-		"own scope":         {release{}, scoped(tenant), "Config.Scope", false},
-		"less retention":    {release{}, keeping(time.Hour), "Config.Retention", true},
-		"no longer forever": {keeping(yekbar.KeepForever), release{}, "Config.Retention", true},
-		"Entity dropped":    {entity, release{}, "Config.Entity", true},
-		"Rate dropped":      {release{charges: effect.Config{Rate: 100}}, release{}, "Config.Rate", true},
+		"less retention":    {release{}, keeping(time.Hour), "Config.Retention"},
+		"no longer forever": {keeping(yekbar.KeepForever), release{}, "Config.Retention"},
+		"Entity dropped":    {entity, release{}, "Config.Entity"},
+		"Rate dropped":      {release{charges: effect.Config{Rate: 100}}, release{}, "Config.Rate"},
 	} {
-		onSite(t, name, func(s *site) {
-			s.order(1, 3)
-			s.run(c.before)
-			s.wantLog(s.run(c.after), c.text)
-			s.wantLog(s.run(c.after), "")
-			s.wantDoctor(c.text)
-			switch {
-			case c.undoable:
-				s.wantLog(s.run(c.before), "")
-			case name == "ID set":
-				s.pass(settings.ReportedFor)
-			default:
-				s.confirm()
-				s.wantLog(s.run(c.after), "")
+		for ending, end := range map[string]func(*site){
+			"undone":    func(s *site) { s.wantLog(s.run(c.before), "") },
+			"confirmed": (*site).confirm,
+			"old":       func(s *site) { s.pass(settings.ReportedFor) },
+		} {
+			if name == "Rate dropped" && ending == "confirmed" { // that would need the effect's name
+				continue
 			}
-			s.wantDoctor("")
-		})
+
+			onSite(t, name+", until it is "+ending, func(s *site) {
+				s.order(1, 3)
+				s.run(c.before)
+				s.wantLog(s.run(c.after), c.text)
+				s.wantLog(s.run(c.after), "")
+				s.wantDoctor(c.text)
+				end(s)
+				s.wantDoctor("")
+			})
+		}
 	}
 }
 
@@ -93,7 +177,6 @@ func TestHarmlessStartsAreQuiet(t *testing.T) {
 		"a move":         {release{}, func(s *site) { s.store = s.store.Backup() }, release{}},
 		"ScopeGlobal":    {release{}, func(*site) {}, scoped(yekbar.ScopeGlobal)},
 		"more retention": {release{}, func(*site) {}, keeping(yekbar.KeepForever)},
-		"a new consumer": {release{}, func(s *site) { s.broker = newBroker() }, release{consumer: "mail", effect: "send"}},
 		"pruned claims": {keeping(time.Minute), func(s *site) {
 			p := s.start(keeping(time.Minute))
 			s.pass(6 * time.Minute)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/internal/parts/claims"
@@ -56,6 +57,9 @@ func (s *site) slowly(r release, takes time.Duration) release {
 	return r
 }
 
+// letters returns a source that has nothing to do with the orders.
+func letters() broker.Source { return membroker.New(membroker.Config{}).Source("letters") }
+
 func TestARestorePausesTheEffects(t *testing.T) {
 	for name, c := range map[string]struct {
 		release
@@ -74,11 +78,11 @@ func TestARestorePausesTheEffects(t *testing.T) {
 			if n := s.charged("late"); n != 1 {
 				s.Errorf("%d charges", n)
 			}
-			s.run(release{effect: "not in the backup", source: newBroker().Source("orders"), consumer: "mail"})
+			s.run(release{effect: "not in the backup", source: letters(), consumer: "mail"})
 			s.wantPaused("not in the backup", true)
 
 			must.Succeed(s, s.store.ChangeSettings(s.Context(), "a survivor", func(c *settings.Settings, now time.Time) { c.LostAt = now }))
-			s.run(release{effect: "a survivor", source: newBroker().Source("orders"), consumer: "mail"})
+			s.run(release{effect: "a survivor", source: letters(), consumer: "mail"})
 			s.wantPaused("a survivor", true)
 
 			s.wantRefusal(s.run(c.release), "yekbar recover")
@@ -95,13 +99,15 @@ func TestARestorePausesTheEffects(t *testing.T) {
 			s.Errorf("%d charges, want the repeat that the wait prevents", n)
 		}
 	})
-	onSite(t, "and TakesOver only logs it", func(s *site) {
-		r := release{worker: worker.Config{TakesOver: "left in"}}
+	onSite(t, "also if TakesOver was left in the code", func(s *site) {
+		r := prefixed("a")
+		r.worker = worker.Config{TakesOver: "left in"}
 		s.restore(r, 3, 6)
-		s.wantDoctor("")
-		s.wantLog(s.run(r), "level=ERROR")
-		s.wantDoctor("they are lost")
-		s.wantPaused("charge", false)
+		s.wantRefusal(s.run(r), "yekbar recover")
+		s.wantPaused("charge", true)
+		if n := s.charged("late"); n != 1 {
+			s.Errorf("%d charges", n)
+		}
 	})
 }
 
@@ -150,6 +156,7 @@ func TestOtherGapsPauseNothing(t *testing.T) {
 			s.wantRefusal(s.run(prefixed("b")), "a rewind would apply messages twice")
 		},
 		"its rollback": func(s *site) {
+			s.confirm()
 			killed(s, prefixed("b"))
 			s.wantRefusal(s.run(first), "a rewind would apply messages twice")
 		},
@@ -158,7 +165,7 @@ func TestOtherGapsPauseNothing(t *testing.T) {
 			s.pass(2500 * time.Millisecond)
 			s.order(4, 6)
 			s.pass(time.Second)
-			s.wantLog(s.run(prefixed("b")), "Config.ID")
+			s.wantRefusal(s.run(prefixed("b")), "other claim keys than before")
 		},
 		"a forgotten claim": func(s *site) {
 			killed(s, first)
@@ -176,6 +183,7 @@ func TestOtherGapsPauseNothing(t *testing.T) {
 			s.wantLog(s.run(first), "")
 		},
 		"a first takeover": func(s *site) {
+			s.store = memstore.New()
 			s.wantRefusal(s.run(release{consumer: "mail"}), "TakesOver")
 		},
 	} {

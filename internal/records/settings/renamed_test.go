@@ -1,11 +1,9 @@
 package settings_test
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
-	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -143,7 +141,7 @@ func TestAStartGoesByTheSettingsAfterItsWait(t *testing.T) {
 
 		s.order(1, 3)
 		s.pass(2 * time.Minute)
-		s.wantRefusal(p, "Use ScopeGlobal")
+		s.wantRefusal(p, "ScopeGlobal keeps the claims valid")
 		s.wantExact(3)
 	})
 }
@@ -293,12 +291,11 @@ func TestTwoConsumersOfOneQueue(t *testing.T) {
 			{s.broker.Source("orders"), newBroker().Source("orders"), false},
 		} {
 			for _, second := range []string{"mail", "stock"} {
-				var log bytes.Buffer
-				app := service.New(s.store, service.Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+				app := service.New(s.store, service.Config{})
 				app.Consume("stock", c.a, book, yekbar.Config{}, worker.Config{})
 				app.Consume(second, c.b, book, yekbar.Config{Scope: yekbar.ScopeGlobal}, worker.Config{})
-				if err := app.Err(); (err != nil) != (c.refused && second == "mail") || (log.Len() > 0) != (c.refused && second == "stock") {
-					s.Errorf("%+v, %s: the error is %v, and the log %q", c, second, err, &log)
+				if err := app.Err(); (err != nil) != c.refused {
+					s.Errorf("%+v, %s: the error is %v", c, second, err)
 				}
 			}
 		}

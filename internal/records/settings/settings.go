@@ -25,12 +25,12 @@ type Settings struct {
 
 	// Changed has the time of each risky change, by the name of its field in the user's Config.
 	Changed map[string]time.Time `json:"changed,omitempty"`
-	// ConfirmedAt is when a person allowed the next switch of the scope.
+	// ConfirmedAt is when a person allowed the next start that finds none of the earlier claims.
 	ConfirmedAt time.Time `json:"confirmed_at,omitzero"`
-	// FormerKeys says how claim keys were made before the changes of ID and Scope in Changed.
-	FormerKeys Keys `json:"former_keys,omitzero"`
-	// SwitchedAt is when the claim keys last changed without a warning: as confirmed, or back.
+	// SwitchedAt is when a worker last started with other claim keys than the worker before it.
 	SwitchedAt time.Time `json:"switched_at,omitzero"`
+	// Program is the main package of the last worker that has started. A worker of 62827012 drops it.
+	Program string `json:"program,omitempty"`
 	// Import describes imported claims, until a message has agreed with them.
 	Import Import `json:"import,omitzero"`
 	// Takeover says where the consumer took its subscription over from another program.
@@ -92,16 +92,11 @@ type Config struct {
 	Entity    bool          `json:"entity,omitempty"`
 	Rate      bool          `json:"rate,omitempty"`
 	Retention time.Duration `json:"retention,omitempty"` // may be yekbar.KeepForever
-}
 
-// Keys says how a consumer has made its claim keys. The names in JSON differ from those of
-// Config, which the SQL function claim searches for.
-type Keys struct {
-	Scope string `json:"scoped_by,omitempty"`
-	OwnID bool   `json:"by_function,omitempty"`
-	// Missed is the hash of an acknowledged message whose claim only these keys find. It is set
-	// if Config doesn't show the change, as after an edit of a function.
-	Missed string `json:"missed,omitempty"`
+	// IDFrom is the text of yekbar.IDFunc.String, and ByOrigin tells ScopeOrigin from the other
+	// kinds of OwnScope. A worker of 62827012 drops both.
+	IDFrom   string `json:"id_from,omitempty"`
+	ByOrigin bool   `json:"by_origin,omitempty"`
 }
 
 // Import says which kinds of claims were imported. None has a scope.

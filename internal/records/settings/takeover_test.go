@@ -193,3 +193,41 @@ func TestARestoreToJustAfterATakeover(t *testing.T) {
 		s.wantPaused("charge", true)
 	})
 }
+
+func TestTakesOverLastsUntilTheMoveIsDone(t *testing.T) {
+	takingOver := release{worker: worker.Config{TakesOver: "a move"}}
+	begin := func(s *site) {
+		s.oldProgram(101, 103)
+		s.order(1, 3)
+		s.wantLog(s.run(takingOver), "")
+	}
+
+	onSite(t, "the other program still acknowledges messages", func(s *site) {
+		begin(s)
+		s.oldProgram(104, 106)
+		p := s.start(takingOver)
+		s.pass(time.Second)
+		s.oldProgram(107, 109)
+		s.pass(time.Minute)
+		s.wantLog(p, "")
+	})
+	onSite(t, "a worker is killed while the claim keys are switched", func(s *site) {
+		begin(s)
+		must.Succeed(s, s.store.SavePositions(s.Context(), "stock", map[string]string{"orders": "4"}))
+		s.confirm()
+
+		switched := takingOver
+		switched.config.Scope = yekbar.ScopeTopic
+		s.wantLog(s.run(switched), "")
+	})
+	onSite(t, "an edit of the ID after the move is refused", func(s *site) {
+		takingOver := takingOver
+		takingOver.config = prefixed("a").config
+		s.oldProgram(101, 103)
+		s.order(1, 3)
+		s.wantLog(s.run(takingOver), "")
+
+		takingOver.config = prefixed("b").config
+		s.wantRefusal(s.run(takingOver), "other claim keys than before")
+	})
+}

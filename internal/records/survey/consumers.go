@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 )
 
 // Consumers returns all consumers. Their counts of held messages may be missing.
@@ -29,4 +30,20 @@ func Watermark(ctx context.Context, store yekbar.OperatorStore, consumer string)
 		}
 	}
 	return time.Time{}, err
+}
+
+// removalLook is how many of a consumer's newest audit entries are searched for its removal.
+const removalLook = 1000
+
+// RemovedSince reports whether a person has confirmed a consumer's removal after its last sign of life.
+func RemovedSince(ctx context.Context, store yekbar.OperatorStore, consumer string, seenAt time.Time) (bool, error) {
+	for e, err := range store.Audit(ctx, yekbar.AuditFilter{Consumer: consumer, NoDetail: true, Limit: removalLook}) {
+		if err != nil || e.At.Before(seenAt) {
+			return false, err
+		}
+		if e.Action == audit.ConfirmRemoval {
+			return true, nil
+		}
+	}
+	return false, nil
 }

@@ -27,9 +27,6 @@ func TestChangingTheIDsInARollingDeploy(t *testing.T) {
 			t.Parallel()
 			s := newSite(t, drivers.Named(t, "pgx"), release)
 			confirm := func() {
-				if release != "new scope" {
-					return
-				}
 				command := exec.CommandContext(t.Context(), servers.Build(t, "cmd/yekbar"), "consumers", "confirm", name, "--identity", "--reason", "a test", "--database", s.DSN)
 				if out, err := command.CombinedOutput(); err != nil {
 					t.Fatalf("%v: %s", err, out)

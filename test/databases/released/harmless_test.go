@@ -8,8 +8,10 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -178,15 +180,15 @@ func (s *site) restore(backup servers.Backup) {
 	s.db, s.store = s.driver.Open(s.T, s.dsn, true), s.newStore()
 }
 
-// sameMessages is in the one line that a new consumer logs, because it looks like a renamed one.
-const sameMessages = "this consumer is new, and another one has handled its messages"
-
-// The new consumer has a durable of its own, and reads the stream from its beginning.
+// The new consumer is in another program. It has a durable of its own, and reads the stream from its beginning.
 func TestANewConsumerIsHarmless(t *testing.T) {
 	t.Parallel()
 	onEachDatabase(t, func(t *testing.T, d drivers.Driver) {
 		f := newFirm(t, d, schema.Version)
 		first, before := f.launch(current).works(), f.config
+		must.Succeed(t, f.store.ChangeSettings(t.Context(), before.Consumer[0], func(s *settings.Settings, _ time.Time) {
+			s.Program = "example.com/billing"
+		}))
 		mails := httptest.NewServer(&provider{calls: map[string]int{}})
 		defer mails.Close()
 		f.config.Consumer, f.config.Effect, f.config.Provider = []string{"mailing"}, []string{"mail"}, mails.URL
@@ -196,6 +198,6 @@ func TestANewConsumerIsHarmless(t *testing.T) {
 		f.exec(fmt.Sprintf("DELETE FROM booked WHERE pid = %d", second.PID()))
 		f.config = before
 		f.finish(first)
-		second.stop(sameMessages)
+		second.stop()
 	})
 }

@@ -2,27 +2,30 @@
 //
 // A claim is found by the consumer's name and by the message's claim key, which comes from
 // Config.ID and Config.Scope. A release that changes either finds none of the earlier claims, and
-// no statement fails. So a starting worker compares itself with what the database remembers. A
-// check refuses the start if the mistake is certain, and warns if the change may be intended.
+// no statement fails. So a starting worker compares itself with what the database remembers, and
+// refuses such a change until a person has confirmed it.
 //
 // # The checks
 //
 // The worker calls these methods of [Checks] before its first message, in this order:
 //
-//   - [Checks.CheckSettings] refuses a Config.Scope that would find no claims (settings.go).
+//   - [Checks.CheckShard] refuses a consumer on a shard that checks no tenant (shard.go).
+//   - [Checks.CheckSettings] refuses a Config.ID or Config.Scope that would find no claims
+//     (settings.go).
 //   - [Checks.CheckRivals] refuses a second consumer of the same queue (rivals.go).
 //   - [Checks.CheckImportedInbox] refuses a subscription that begins before the claims that were
 //     imported from another program (imported_inbox.go).
+//   - [Checks.CheckNewConsumer] refuses a rename without Config.FormerNames (new_consumer.go), and a
+//     consumer whose claims are in other tables (other_tables.go).
 //   - [Checks.Register] refuses a changed subscription, and moves the claims of
 //     Config.FormerNames (rename.go). That may take long, so [Checks.CheckSettingsAgain] follows.
-//   - [Checks.StoreSettings] stores the settings, and warns of risky changes (settings.go). It also
-//     notices an edited ID function (other_keys.go). Then CheckRivals runs once more.
-//   - [Checks.WarnOfInheritedQueue] warns of a rename without FormerNames (undeclared_rename.go).
-//   - [Checks.WarnOfShard] warns of a consumer on a shard that checks no tenant (shard.go).
+//   - [Checks.CheckForEdit] refuses an edited ID function (other_keys.go).
+//   - [Checks.StoreSettings] stores the settings, and warns of risky changes (settings.go). Then
+//     CheckRivals runs once more.
 //
-// [Checks.CompareWithImport] and [Checks.WarnIfRenamed] need messages, and get the first ones.
-// [Checks.FollowRenames] and [Checks.WatchRivals] are repeated while the worker runs. The check for
-// a restored database is in package restore.
+// [Checks.CompareWithImport] needs messages, and gets the first ones. [Checks.FollowRenames] and
+// [Checks.WatchRivals] are repeated while the worker runs. The check for a restored database is in
+// package restore.
 //
 // # Adding a check of the start
 //

@@ -3,7 +3,6 @@ package restore
 import (
 	"context"
 	"log/slog"
-	"time"
 
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/parts/claims"
@@ -41,9 +40,8 @@ type Detector struct {
 	commits *recentCommits
 
 	// Only CheckAndSave uses the following fields, so they have no lock.
-	saved       map[string]string // the positions that this worker has last saved
-	border      map[string]string // the takeover's border, as followTakeover has last stored it
-	borderSince time.Time         // since when the border has not moved
+	saved  map[string]string // the positions that this worker has last saved
+	border map[string]string // the takeover's border, as followTakeover has last stored it
 }
 
 // New returns the detector of one worker. Call [Detector.Use] before its first check.

@@ -20,7 +20,20 @@ func TestChangeAConsumer(t *testing.T) {
 	t.Parallel()
 	page := manual.Open(t, "docs/production/change-a-consumer.md")
 	shop := manual.NewShop(t, page)
+
+	// The quickstart's name is replaced everywhere, also in the URL.
+	withNewNames := func() *service.Service[pgx.Tx] {
+		app := service.New(shop.Store, service.Config{Logger: shop.Log.Logger()})
+		address := strings.Replace(shop.SourceURL(), "/inventory", "/warehouse", 1)
+		source := service.OpenSource(t.Context(), app, natsbroker.OpenSource, address)
+		app.Consume("warehouse", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
+		return app
+	}
+	var refusal strings.Builder
+
 	stopOld := startQuickstart(shop)
+	fmt.Fprint(&refusal, withNewNames().Run(t.Context()))
+	page.Shows("seems to replace", &refusal)
 
 	app, source := shop.Service()
 	app.Consume("warehouse", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{
@@ -35,18 +48,10 @@ func TestChangeAConsumer(t *testing.T) {
 	stop()
 
 	// A new durable consumer gets both copies of order-1 again.
-	moved := func() *service.Service[pgx.Tx] {
-		app := service.New(shop.Store, service.Config{Logger: shop.Log.Logger()})
-		address := strings.Replace(shop.SourceURL(), "/inventory", "/warehouse", 1)
-		source := service.OpenSource(t.Context(), app, natsbroker.OpenSource, address)
-		app.Consume("warehouse", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
-		return app
-	}
-	var refusal strings.Builder
-	fmt.Fprint(&refusal, moved().Run(t.Context()))
+	fmt.Fprint(&refusal, withNewNames().Run(t.Context()))
 	page.Shows("is registered for", &refusal)
 	page.Run("yekbar consumers confirm warehouse --subscription")
-	app = moved()
+	app = withNewNames()
 	stop = shop.Start(app)
 	awaitDuplicates(t, app, 2)
 	stop()
