@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/operator/recovering"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/service/alarms"
 	"github.com/yekbar-go/yekbar/worker"
@@ -187,6 +188,46 @@ func TestAnAlarmHoldsTheEffectsThatARecoveryKeepsPaused(t *testing.T) {
 			s.Errorf("after the second finish, paused is %t, with error %v; want no pause and no alarm", paused, err)
 		}
 	})
+}
+
+// An effect has no pause just after the alarm, or if an earlier release has resumed it.
+func TestAnAlarmHoldsAnEffectWithoutAPause(t *testing.T) {
+	raise := func(s *site) {
+		deploying(release{})(s)
+		must.Succeed(s, recovery.RaiseAlarm(s.Context(), s.store, "stock"))
+	}
+
+	onSite(t, "and pauses it for the workers of earlier releases", func(s *site) {
+		raise(s)
+		s.order(2)
+		s.pass(time.Hour)
+		if by, _, err := s.store.Paused(s.Context(), "charge"); by != settings.Alarm() || s.allCharges() != 3 {
+			s.Fatalf("%d charges, paused by %v, error %v; want 3 charges and the alarm's pause", s.allCharges(), by, err)
+		}
+
+		s.see(checks, "claims are missing")
+		plan, err := recovering.PlanNothingRestored(s.Context(), s.told(settings.NothingRestored))
+		apply(s, plan, err)
+		s.takeLogs()
+		s.wantAllWell()
+	})
+
+	// The program of an earlier release writes only its own entry.
+	for name, end := range map[string]func(*site) error{
+		"--nothing-restored": func(s *site) error { return recovery.RecordNothingRestored(s.Context(), s.store, nil, ada) },
+		"--finish": func(s *site) error {
+			return recovery.Recover.Write(s.Context(), s.store, recovery.State{Stage: recovery.Finished}, ada)
+		},
+	} {
+		onSite(t, "until an earlier release runs recover "+name, func(s *site) {
+			raise(s)
+			must.Succeed(s, end(s))
+			s.order(1)
+			s.pass(moment)
+			s.takeLogs()
+			s.wantAllWell()
+		})
+	}
 }
 
 func TestAnAlarmOfAnEarlierReleaseHoldsOnlyEffectsThatAreStillPaused(t *testing.T) {

@@ -68,8 +68,7 @@ func AlarmWith(ctx context.Context, store yekbar.OperatorStore, all map[string]s
 	return earlier, errors.Join(err, earlierErr)
 }
 
-// RaiseAlarm stores the alarm, unless it already holds all effects. The caller then pauses each
-// effect with [JoinAlarm].
+// RaiseAlarm stores the alarm, unless it already holds all effects. It pauses no effect.
 func RaiseAlarm(ctx context.Context, store yekbar.OperatorStore, foundBy string) error {
 	s, err := readAlarmState(ctx, store)
 	if err != nil || s.Open() && len(s.Marked) == 0 {
@@ -92,38 +91,38 @@ func EndAlarm(ctx context.Context, store yekbar.OperatorStore, by yekbar.Actor) 
 	return alarmSubject.Write(ctx, store, State{Stage: Finished}, by)
 }
 
-// JoinAlarm pauses an effect that the alarm holds, and reports whether it did. It leaves the pause
-// of a person or of a recovery as it is.
-func JoinAlarm(ctx context.Context, store yekbar.OperatorStore, effect string) (paused bool, _ error) {
+// JoinAlarm pauses an effect that the alarm holds. It leaves the pause of a person or of a recovery
+// as it is. A worker calls it at its start, and when the store refuses a call.
+func JoinAlarm(ctx context.Context, store yekbar.OperatorStore, effect string) error {
 	s, err := readAlarmState(ctx, store)
 	switch {
 	case err != nil:
-		return false, err
+		return err
 	case s.endedBy != nil:
-		// BeginCall reads only the alarm's own entry.
-		return false, EndAlarm(ctx, store, *s.endedBy)
+		// BeginCall reads only the alarm's own entry, so that entry must end too.
+		return EndAlarm(ctx, store, *s.endedBy)
 	case !s.Holds(effect):
-		return false, nil
+		return nil
 	}
 
 	pausedBy, wasPaused, err := store.Paused(ctx, effect)
 	if err != nil || !ByAlarm.Replaces(PauseOf(yekbar.ConsumerStatus{Paused: wasPaused, PausedBy: pausedBy})) {
-		return false, err
+		return err
 	}
 	if err := store.SetPaused(ctx, effect, true, settings.Alarm()); err != nil {
-		return false, err
+		return err
 	}
 
 	// The alarm may have ended before this pause was written. Nobody else would end the pause.
 	s, err = readAlarmState(ctx, store)
 	if err != nil || s.Holds(effect) {
-		return true, err
+		return err
 	}
 	if wasPaused {
-		return false, store.SetPaused(ctx, effect, true, pausedBy)
+		return store.SetPaused(ctx, effect, true, pausedBy)
 	}
 	_, err = EndPause(ctx, store, effect, s.Entry.By)
-	return false, err
+	return err
 }
 
 // EndPause ends the pause that a command has made. If the alarm holds the effect, the pause

@@ -1,11 +1,13 @@
 package released
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"syscall"
 	"testing"
 
+	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -16,7 +18,7 @@ import (
 const pausesEffect = "an effect is paused until you run yekbar recover"
 
 // onEachVersion runs a test with a new firm on each database, for backups of several versions of
-// the tables. Those of version 6 can't store an alarm.
+// the tables. Those of version 6 have no settings.
 func onEachVersion(t *testing.T, run func(f *firm, version int)) {
 	for _, version := range []int{6, 11, schema.Version} {
 		t.Run(fmt.Sprint("version ", version), func(t *testing.T) {
@@ -40,18 +42,20 @@ func (f *firm) outdatedBackup(program string, version int) servers.Backup {
 	return backup
 }
 
-// wantAlarm checks that doctor reports the loss, and that a program repeats none of the calls
-// for the first orders.
+// wantAlarm checks that doctor reports the loss, that the effect can't be resumed, and that a
+// program repeats none of the calls for the first orders.
 func (f *firm) wantAlarm(program string, orders int) {
 	f.Helper()
-	check := doctor.CheckLoss
-	if f.number("SELECT version FROM {schema_version}") == 6 { // these tables store only the pause
-		check = "restore"
-	}
 	must.Succeed(f, f.store.Migrate(f.Context()))
-	if all := f.complaints(); !slices.ContainsFunc(all, func(x doctor.Finding) bool { return x.Check == check && x.Level == doctor.Problem }) {
-		f.Errorf("doctor has no problem in the check %q: %v", check, all)
+	if all := f.complaints(); !slices.ContainsFunc(all, func(x doctor.Finding) bool { return x.Check == doctor.CheckLoss && x.Level == doctor.Problem }) {
+		f.Errorf("doctor has no problem in the check %q: %v", doctor.CheckLoss, all)
 	}
+
+	must.Succeed(f, f.store.SetPaused(f.Context(), "charge", true, someone))
+	if err := f.store.SetPaused(f.Context(), "charge", false, someone); !errors.Is(err, yekbar.ErrRestoreAlarm) {
+		f.Errorf("the resume of a person's pause returned %v, want ErrRestoreAlarm", err)
+	}
+
 	f.config.Consumer, f.config.NoCalls = nil, false
 	f.launch(program).logs("paused").stop("paused", "restored")
 	if f.number("SELECT COUNT(*) FROM {held_messages} WHERE consumer_name = 'charge' AND state = 'parked'") == 0 {

@@ -143,7 +143,7 @@ var plantedBugs = []plantedBug{
 	{"a cleared alarm leaves its pause", "false alarm", "internal/operator/recovering/nothing_restored.go", "return x.endPauses(ctx, by)", "return nil"},
 	{"a second consumer shares the queue", "refusal", "worker/internal/deploy/rivals.go", "Distinct == nil ||", "Distinct == nil || true ||"},
 	{"other keys raise the alarm", "false alarm", "worker/internal/restore/gap.go", "case !restored || remembered.OtherKeys(d.Present):", "case !restored && false:"},
-	{"the alarm pauses no effect", "no alarm", "worker/internal/restore/alarm.go", "if c.Subscription != recovery.Effects {", "if true {"},
+	{"the alarm pauses no effect", "no alarm", "worker/internal/restore/alarm.go", "if needsPause(c) {", "if false {"},
 	{"a person can resume an effect during the alarm", "open alarm", "internal/records/recovery/alarm.go", "c.Name == consumer && alarm.Holds(c)", "false"},
 	{"only its pause keeps an effect from calling during the alarm", "open alarm", "internal/records/recovery/alarm.go", "err == nil && s.Holds(effect)", "s.Holds(effect) && false"},
 	{"a commit that the common read lacks counts as found", "no alarm", "worker/internal/restore/commits.go", "found[ids[i]]; known && commit.matches(stored)", "found[ids[i]]; !known || commit.matches(stored)"},
