@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"html/template"
 	"io"
 	"net/http"
 	"strings"
@@ -111,9 +110,19 @@ func (v *visit) apply(plan planner) error {
 		return v.redirect(href("replay", "batch", result.Batch))
 	}
 	if len(result.Done) == 0 && len(result.Skipped) > 0 {
-		return result.Skipped[0].Why
+		return v.whySkipped(result)
 	}
 	return v.showResult(result)
+}
+
+// whySkipped returns the error for a change that has skipped all its messages.
+func (v *visit) whySkipped(r operate.Changes) error {
+	// For a restore, the plan has only the error of the store.
+	if v.form.Get("action") == "restore" {
+		why := v.t("There is nothing to restore. It is no longer discarded, or its copy was erased or has expired.")
+		return &refusal{http.StatusConflict, v.s("Nothing was changed"), why}
+	}
+	return r.Skipped[0].Why
 }
 
 // hasBatch reports whether a replay has a page. One that was sent twice has, although it
@@ -217,7 +226,7 @@ func (v *visit) planHeld(ctx context.Context, c operate.Choice, action string) (
 
 		// The plan checks this too, but its error names the flags of the command.
 		if _, err := options.Correction.Replace(k.Held.Message.Payload); err != nil {
-			return nil, v.refuse(v.t("The new payload has a mistake: {0}.", english(template.HTML(escape(err.Error())))))
+			return nil, v.refuse(v.t("The new payload has a mistake: {0}.", v.told(err.Error())))
 		}
 	}
 

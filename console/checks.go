@@ -53,9 +53,9 @@ func (v *visit) newChecks(wait time.Duration) checksPage {
 func (v *visit) findingText(f Finding) template.HTML {
 	switch {
 	case f.Level == "ok" || v.user.SeeData:
-		return english(template.HTML(escape(f.Text)))
+		return v.told(f.Text)
 	case f.Summary != "":
-		return english(template.HTML(escape(f.Summary)))
+		return v.told(f.Summary)
 	}
 	return v.t("Text hidden")
 }

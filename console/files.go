@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-//go:embed templates static persian.txt
+//go:embed templates static persian.txt persian_phrases.txt
 var files embed.FS
 
 // readFile returns the text of an embedded file. Git on Windows may have given it CRLF, also in a

@@ -17,22 +17,28 @@ import (
 type language struct {
 	Tag, Direction string
 	texts          func() map[string]string
+	phrases        func() []phrase // see phrases.go
 	digits         *strings.Replacer
 }
 
 var languages = map[string]language{
-	"en": {"en", "ltr", func() map[string]string { return nil }, strings.NewReplacer()},
-	"fa": {"fa", "rtl", sync.OnceValue(readPersian), strings.NewReplacer(
+	"en": {"en", "ltr", func() map[string]string { return nil }, func() []phrase { return nil }, strings.NewReplacer()},
+	"fa": {"fa", "rtl", sync.OnceValue(readPersian), sync.OnceValue(readPersianPhrases), strings.NewReplacer(
 		"0", "۰", "1", "۱", "2", "۲", "3", "۳", "4", "۴", "5", "۵", "6", "۶", "7", "۷", "8", "۸", "9", "۹", ",", "٬", ".", "٫", "%", "٪")},
 }
 
-// readPersian reads persian.txt. It has each English text, its translation on the next
-// line, and an empty line.
-func readPersian() map[string]string {
+func readPersian() map[string]string { return readTranslations("persian.txt") }
+
+func readPersianPhrases() []phrase { return readPhrases("persian_phrases.txt") }
+
+// readTranslations reads a file that has each English text, its translation on the next line, and
+// an empty line. An entry that begins with # is a comment.
+func readTranslations(name string) map[string]string {
 	texts := map[string]string{}
-	for entry := range strings.SplitSeq(strings.TrimSpace(readFile(files, "persian.txt")), "\n\n") {
-		english, persian, _ := strings.Cut(entry, "\n")
-		texts[english] = persian
+	for entry := range strings.SplitSeq(strings.TrimSpace(readFile(files, name)), "\n\n") {
+		if english, translation, _ := strings.Cut(entry, "\n"); !strings.HasPrefix(english, "#") {
+			texts[english] = translation
+		}
 	}
 	return texts
 }

@@ -30,14 +30,21 @@ func TestEveryTextIsTranslated(t *testing.T) {
 			}
 		}
 	}
-	arguments := func(text string) []string {
-		return slices.Compact(slices.Sorted(slices.Values(placeholder.FindAllString(text, -1))))
+	for _, reason := range reasons.Names() {
+		used[reason] = true
+		if persian[reason] == "" {
+			t.Errorf("persian.txt lacks the name of the reason %q", reason)
+		}
 	}
 	for english, text := range persian {
-		if !used[english] || !slices.Equal(arguments(english), arguments(text)) {
+		if !used[english] || !slices.Equal(placeholdersOf(english), placeholdersOf(text)) {
 			t.Errorf("%q is not used, or its translation has other arguments", english)
 		}
 	}
+}
+
+func placeholdersOf(text string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(placeholder.FindAllString(text, -1))))
 }
 
 func TestEachReasonHasAText(t *testing.T) {

@@ -24,7 +24,7 @@ func link(address, text string) template.HTML {
 	return template.HTML(`<a class="link" href="`+escape(address)+`">`) + element("bdi", text) + "</a>"
 }
 
-// english marks a text that is not translated, because the program's commands share it.
+// english marks a text that is not translated.
 func english(text template.HTML) template.HTML { return `<bdi lang="en">` + text + "</bdi>" }
 
 func icon(name string) template.HTML {
@@ -134,3 +134,6 @@ func (v *visit) reason(heldAs string) string {
 	}
 	return heldAs
 }
+
+// reasonName translates the name that the commands have for a reason.
+func (v *visit) reasonName(heldAs string) string { return v.s(heldAs) }

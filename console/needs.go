@@ -135,7 +135,7 @@ func (v *visit) progressNeeds(r row) []need {
 		return []need{{
 			rank: rankStopped, Class: "dead", Icon: "warn",
 			Title:  v.t("A worker of {0} is unhealthy", r.Name),
-			Text:   problems(w),
+			Text:   v.problems(w),
 			Since:  v.since(w.Since),
 			button: toWorkers,
 		}}
@@ -153,7 +153,7 @@ func (v *visit) progressNeeds(r row) []need {
 		return []need{{
 			rank: rankNotice, Class: "wait", Icon: "pause",
 			Title:  v.t("{0} is paused", r.Name),
-			Text:   v.t("Paused by {0}: “{1}”", r.Paused.By, r.Paused.Reason),
+			Text:   v.t("Paused by {0}: “{1}”", r.Paused.By, v.reasonBy(r.Paused.By, r.Paused.Reason)),
 			Since:  v.since(r.Paused.At.Time),
 			button: button{v.s("See the pause"), toWorkers.Href},
 		}}
@@ -286,8 +286,8 @@ func (v *visit) deadNeed(total count, dead operate.Failures, replays []operate.B
 	return n
 }
 
-func problems(w *operate.Worker) template.HTML {
-	return english(template.HTML(escape(strings.Join(w.Problems, "; "))))
+func (v *visit) problems(w *operate.Worker) template.HTML {
+	return v.told(strings.Join(w.Problems, "; "))
 }
 
 func (v *visit) since(t time.Time) string {

@@ -27,7 +27,7 @@ func (v *visit) lossNeeds(open []operate.Loss) (all []need) {
 		own := byConsumer[name]
 		var text template.HTML
 		for _, l := range own[:min(len(own), lossesShown)] {
-			text += english(template.HTML(escape(l.Text+"."))) + " "
+			text += v.told(l.Text) + ". "
 		}
 		if len(own) > lossesShown {
 			text += "… "

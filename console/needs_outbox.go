@@ -48,7 +48,7 @@ func (v *visit) waitingOutboxNeeds(p overviewPage, causes []*operate.Cause) []ne
 		return []need{{
 			rank: rankStopped, Class: "dead", Icon: "mail",
 			Title:  v.t("A relay of the outbox is unhealthy"),
-			Text:   problems(w),
+			Text:   v.problems(w),
 			Since:  v.since(w.Since),
 			button: toWaiting,
 		}}

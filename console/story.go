@@ -169,7 +169,7 @@ func (v *visit) tellAction(e lookup.Event) template.HTML {
 	if e.Kind == audit.Show {
 		return v.t("{0} by {1}", action, e.By)
 	}
-	return v.t("{0} by {1}: “{2}”", action, e.By, e.Reason)
+	return v.t("{0} by {1}: “{2}”", action, e.By, v.reasonBy(e.By, e.Reason))
 }
 
 func bold(class, text string) template.HTML {
