@@ -21,7 +21,7 @@ func TestCommandsUseTheRememberedSettings(t *testing.T) {
 	}
 	confirm := []string{"consumers", "confirm", "inventory", "--reason", "moved"}
 	for _, c := range []settings.Config{{Scope: settings.NoScope, Retention: 24 * time.Hour}, {Scope: settings.TopicScope, Retention: 48 * time.Hour}} {
-		if err := s.store.ChangeSettings(t.Context(), "inventory", func(s *settings.Settings, now time.Time) { s.Start("inventory", c, settings.Found{}, now) }); err != nil {
+		if err := s.store.ChangeSettings(t.Context(), "inventory", func(s *settings.Settings, now time.Time) { s.Start("inventory", c, false, now) }); err != nil {
 			t.Fatal(err)
 		}
 		for text, args := range map[string][]string{

@@ -164,18 +164,21 @@ func (c *Checks) isOfThisProgram(ctx context.Context, other yekbar.ConsumerStatu
 		return stored == program(), nil
 	}
 
-	// Workers of 62827012 don't store their program. If such a worker runs, it is most likely another
-	// service that has not been upgraded yet.
+	// The program is unknown, as with a worker of 62827012. If such a worker runs, it most likely
+	// belongs to another service.
 	signs, err := c.readSignsOfLife(ctx)
 	return signs.livenessOf(other) < seenLately, err
 }
 
-// program returns the main package of this build.
+// program returns the main package of this build, or "" if that doesn't tell programs apart.
 var program = sync.OnceValue(func() string {
-	if build, ok := debug.ReadBuildInfo(); ok {
-		return build.Path
+	const fromFiles = "command-line-arguments" // the path of every program after go build main.go
+
+	build, ok := debug.ReadBuildInfo()
+	if !ok || build.Path == fromFiles {
+		return ""
 	}
-	return ""
+	return build.Path
 })
 
 func (c *Checks) renameRefusal(former yekbar.ConsumerStatus) error {
