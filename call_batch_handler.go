@@ -68,7 +68,7 @@ func (a *attempt) handlerCopies(ctx context.Context, order []int) ([]*Message, e
 			return nil, a.blame(index, it.noEntity)
 		}
 
-		it.given = it.message.handlerCopy()
+		it.given = it.storable.handlerCopy()
 		messages[i] = it.given
 		memory.SetIdentity(it.given, it.claim.MessageID)
 	}

@@ -64,7 +64,7 @@ func callHandler[Tx any](ctx context.Context, tx Tx, h ResultHandler[Tx], a *att
 	}
 
 	a.watch.BeginMessage(index)
-	it.given = it.message.handlerCopy()
+	it.given = it.storable.handlerCopy()
 	var value []byte
 	err := a.handlerScope(ctx).run(func(ctx context.Context) (err error) {
 		end := handling.Begin(ctx, it.message, a.timeout)

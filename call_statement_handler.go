@@ -79,7 +79,7 @@ func (a *attempt) statementsOf(ctx context.Context, h StatementHandler, it *item
 
 		tenantErr = a.config.checkTenant(ctx, it.shown)
 		if tenantErr == nil {
-			statements, err = h(scoped, it.message.handlerCopy())
+			statements, err = h(scoped, it.storable.handlerCopy())
 		}
 		return err
 	})

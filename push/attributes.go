@@ -42,7 +42,9 @@ func Decode(m yekbar.Message, attributes map[string]string, place string) Item {
 
 	// The dead letter of an undecodable item has only Raw, so Raw gets the attributes too.
 	if it.Err != nil {
-		it.Raw = fmt.Appendf(nil, "%q\n\n%s", attributes, it.Raw)
+		storable := maps.Clone(attributes)
+		maps.DeleteFunc(storable, func(name, _ string) bool { return isCredential(name) })
+		it.Raw = fmt.Appendf(nil, "%q\n\n%s", storable, it.Raw)
 	}
 	return it
 }

@@ -43,6 +43,9 @@ func (d *delivery) begin() {
 	d.item.Message = d.item.copyMessage()
 	d.item.Raw = slices.Clone(d.item.Raw)
 	d.place = sync.OnceValue(d.item.place)
+	if d.item.Message != nil {
+		markCredentials(d.item.Message)
+	}
 
 	d.redelivered = d.item.Attempt > 1
 	if d.item.Attempt < 1 && s.watched < watchedAtStart {

@@ -19,6 +19,11 @@
 // a time goes on. It must still wait for a message that is too large for the database, or
 // for which yekbar.Config.ID asks for a retry. Neither can be parked.
 //
+// # Credentials
+//
+// Headers with names such as Authorization, X-Api-Key or X-Gitlab-Token are not stored, and the
+// handler doesn't get them. Add further names to yekbar.Message.Credentials.
+//
 // # Order
 //
 // The worker gets messages in the order of the calls, but later ones overtake a parked one.

@@ -24,6 +24,7 @@ require (
 	github.com/yekbar-go/yekbar/broker/sqsbroker v0.0.0-20270105154148-aac8d19d3454
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0
+	go.opentelemetry.io/otel/sdk/metric v1.48.0
 	go.opentelemetry.io/otel/trace v1.48.0
 	gorm.io/driver/mysql v1.6.0
 	gorm.io/gorm v1.31.2

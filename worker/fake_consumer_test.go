@@ -31,6 +31,8 @@ func (p *fakeConsumer) Config() yekbar.Config                      { return yekb
 func (p *fakeConsumer) Describe(m *yekbar.Message) *yekbar.Message { return m }
 func (p *fakeConsumer) Tenant(*yekbar.Message) string              { return "" }
 
+func (p *fakeConsumer) WithoutCredentials(m *yekbar.Message) *yekbar.Message { return m }
+
 func (p *fakeConsumer) Identify(m *yekbar.Message) (yekbar.Claim, error) {
 	id, err := m.Identity()
 	return yekbar.Claim{Consumer: p.Name(), MessageID: id, Fingerprint: m.Fingerprint()}, err

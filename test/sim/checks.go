@@ -137,6 +137,9 @@ func (p *process) checkHeld(it *item, h *yekbar.HeldMessage) {
 	if p.isShadow(h) {
 		return
 	}
+	if h.Message.Header.Get(hookToken) != "" {
+		p.violate("webhook", "%s is stored with its sender's token", it.name)
+	}
 	p.checkErrors(it, h.Errors)
 	p.evidence[bare(h.MessageID)] = p.about(it.id) // it may be stored under its place
 	if it.corrected && string(h.Message.Payload) == it.name && h.Reason != yekbar.ReasonConflict && it.done == 0 {

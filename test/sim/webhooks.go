@@ -20,6 +20,9 @@ import (
 // hooks is the consumer of the events. It uses the ledger's database, which no restore takes back.
 const hooks = "hooks"
 
+// hookToken is the header with the sender's credential, which must not be stored.
+const hookToken = "x-gitlab-token"
+
 // A hookSource is the webhook source of a process. The world's lock guards its fields.
 type hookSource struct {
 	*webhook.Source
@@ -80,6 +83,7 @@ func (s *hookSource) post(it *item) {
 
 	r := httptest.NewRequestWithContext(ctx, http.MethodPost, "/", strings.NewReader(it.name))
 	r.Header.Set("Webhook-Id", it.id)
+	r.Header.Set(hookToken, "a secret")
 	answer := httptest.NewRecorder()
 	s.ServeHTTP(answer, r)
 

@@ -12,6 +12,7 @@ import (
 func Message(m yekbar.Message) yekbar.Message {
 	m.Payload = slices.Clone(m.Payload)
 	m.Unstable = slices.Clone(m.Unstable)
+	m.Credentials = slices.Clone(m.Credentials)
 
 	m.Header = slices.Clone(m.Header)
 	for i, field := range m.Header {

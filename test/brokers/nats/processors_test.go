@@ -23,6 +23,8 @@ func (processorBase) Config() yekbar.Config                      { return yekbar
 func (processorBase) Describe(m *yekbar.Message) *yekbar.Message { return m }
 func (processorBase) Tenant(*yekbar.Message) string              { return "" }
 
+func (processorBase) WithoutCredentials(m *yekbar.Message) *yekbar.Message { return m }
+
 func (processorBase) Identify(m *yekbar.Message) (yekbar.Claim, error) {
 	id, err := m.Identity()
 	return yekbar.Claim{MessageID: id}, err
