@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 )
 
 type noPublisher struct{}
@@ -52,7 +53,7 @@ func TestChoosePlacement(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			config := RelayConfig{}.withDefaults()
 			d := newDestination(broker.Publisher(noPublisher{}), "*", config)
-			l := newLoop(&Relay{config: config, destinations: []*destination{d}, fallback: d})
+			l := newLoop(&Relay{can: abilities.Of(nil), config: config, destinations: []*destination{d}, fallback: d})
 			l.lanes[1] = &lane{Lane: ours}
 			d.cursor, d.advancing = 100, true
 			s := d.sequence("k", ours)
@@ -84,7 +85,7 @@ func TestNewLanesDuringAScan(t *testing.T) {
 	for _, newLanes := range []bool{false, true} {
 		config := RelayConfig{}.withDefaults()
 		d := newDestination(noPublisher{}, "*", config)
-		l := newLoop(&Relay{queue: &laneWatch{Queue: pageQueue{page: Page{Last: 50}}}, config: config, destinations: []*destination{d}, fallback: d})
+		l := newLoop(&Relay{can: abilities.Of(nil), queue: &laneWatch{Queue: pageQueue{page: Page{Last: 50}}}, config: config, destinations: []*destination{d}, fallback: d})
 		l.ctx = t.Context()
 		l.working = t.Context()
 		l.scan([]Lane{{Number: 1}}, 0, func(Page, error) {})
@@ -105,7 +106,7 @@ func TestNewLanesDuringAScan(t *testing.T) {
 func TestTopicIsForgottenAfterADeadMessage(t *testing.T) {
 	config := RelayConfig{MaxAttempts: 1, Logger: slog.New(slog.DiscardHandler)}.withDefaults()
 	d := newDestination(noPublisher{}, "*", config)
-	l := newLoop(&Relay{config: config, destinations: []*destination{d}, fallback: d})
+	l := newLoop(&Relay{can: abilities.Of(nil), config: config, destinations: []*destination{d}, fallback: d})
 	ours := Lane{Number: 1, Token: 5}
 	l.lanes[1] = &lane{Lane: ours}
 	e := &entry{Row: &Row{Position: 7, Lane: ours, Message: yekbar.Message{ID: "m", Topic: "t"}}, to: d, complete: true}
@@ -189,7 +190,7 @@ func TestRecheckPauses(t *testing.T) {
 func TestLateRowOfAnUnavailableTopic(t *testing.T) {
 	config := RelayConfig{}.withDefaults()
 	d := newDestination(noPublisher{}, "*", config)
-	l := newLoop(&Relay{config: config, destinations: []*destination{d}, fallback: d})
+	l := newLoop(&Relay{can: abilities.Of(nil), config: config, destinations: []*destination{d}, fallback: d})
 	ours := Lane{Number: 1, Token: 5}
 	l.lanes[1] = &lane{Lane: ours}
 	d.cursor = 100

@@ -16,7 +16,8 @@ const (
 	// PausedByRecovery is the pause of yekbar recover. It lasts until yekbar recover --finish.
 	PausedByRecovery PauseCause = "recovery"
 	// PausedByRestore is the pause of all effects after a worker has found that the database
-	// has lost claims. Only yekbar recover ends it.
+	// has lost claims. Only yekbar recover ends it. Effects also have this cause in a database
+	// that was loaded from a dump, until yekbar recover or yekbar resume --all.
 	PausedByRestore PauseCause = "restore"
 	// PausedByRename stops a worker that still uses the former name of a consumer.
 	PausedByRename PauseCause = "rename"
@@ -28,6 +29,9 @@ const (
 // pauseCause returns why the consumer is paused, or "". A stored pause goes before a self-pause,
 // because a person who pauses a failing consumer knows of its failures.
 func (w *Worker) pauseCause() PauseCause {
+	if w.operatorPause.IsInCopy() {
+		return PausedByRestore
+	}
 	if by := w.operatorPause.LastActor(); by != nil && w.operatorPause.IsPaused() {
 		return storedPauseCause(*by)
 	}

@@ -107,13 +107,7 @@ func (w *Worker) unlessRevived(ctx context.Context, taken []*yekbar.HeldMessage,
 		return taken, nil
 	}
 
-	for _, h := range taken {
-		j := newParkedJob(h, leasedUntil)
-		if w.poller.add(j) {
-			w.releaseParked(j)
-		}
-	}
-
+	w.putBack(taken, leasedUntil)
 	if errors.Is(err, yekbar.ErrBehindBroker) {
 		w.stopForLostCommits(ctx, err)
 		return nil, nil

@@ -46,7 +46,7 @@ func Tables() []string {
 
 // StoreTables returns the tables that a store must be able to write to. Statistics, links,
 // entities and rate limits need further tables. The package sqlbroker writes to
-// QueueMessages, and only migrations write to Installation and SchemaVersion.
+// QueueMessages, and workers only read Installation and SchemaVersion.
 func StoreTables() []string {
 	return tables.Where(func(t tables.Table) bool { return t.Required })
 }

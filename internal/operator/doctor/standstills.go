@@ -4,7 +4,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 )
 
-// standstills reports an unfinished recovery, and the pause of everything.
+// standstills reports an unfinished recovery, the pause of everything, and the pause of a copy.
 func (e *examination) standstills() {
 	o, err := operate.New(e.Store)
 	if err != nil { // it is no OperatorStore

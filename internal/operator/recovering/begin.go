@@ -108,6 +108,11 @@ func (b *beginning) apply(ctx context.Context, r *Result, by yekbar.Actor) error
 		}
 	}
 
+	// The recovery holds the effects now. The relays must go on, because its finish waits for them.
+	if _, err := b.operator.AcceptCopy(ctx); err != nil {
+		return err
+	}
+
 	if err := b.storeMissing(ctx, b.missing); err != nil {
 		return err
 	}

@@ -25,6 +25,11 @@ func PlanFinish(ctx context.Context, o *operate.Operator, options Options) (*ope
 		return nil, err
 	}
 
+	// The state of a recovery came with the dump, and says nothing about this restore.
+	if o.IsCopy(ctx) {
+		return nil, operate.Refused("%s, and no recovery has begun since: stop all workers, and run this command without --finish", recovery.CopyCause)
+	}
+
 	if x.state.Stage == recovery.Finished {
 		return x.planAlreadyFinished(r), nil
 	}

@@ -37,6 +37,9 @@ const (
 	CopyCause = "the database is a copy, loaded from a dump or by logical replication"
 	CopyText  = "effects and relays are paused, because " + CopyCause
 	CopyMend  = "after a restore, stop all workers and run yekbar recover --reason TEXT; after a move, or in a copy that has its own broker and providers, run yekbar resume --all --reason TEXT"
+
+	// CopySummary is short enough for a probe, and for a row of yekbar status.
+	CopySummary = "paused in a copy of the database, until yekbar recover or yekbar resume --all"
 )
 
 // ErrCopy is the problem that workers of effects and relays report in a copy.

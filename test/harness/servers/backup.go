@@ -85,6 +85,12 @@ func copySQLite(t testing.TB, from, to string) {
 	}
 }
 
+// RunPostgreSQLClient runs a program such as pg_dump, pg_restore or psql on a database.
+func RunPostgreSQLClient(t testing.TB, database, name string, args ...string) {
+	t.Helper()
+	runPostgreSQLClient(t, databaseURL(t, database), name, args...)
+}
+
 // runPostgreSQLClient takes the program of the server's version. An older pg_dump refuses
 // the server, and a newer one writes SQL that the server doesn't know.
 func runPostgreSQLClient(t testing.TB, u *url.URL, name string, args ...string) {

@@ -1,10 +1,13 @@
 package health
 
+import "github.com/yekbar-go/yekbar/internal/records/recovery"
+
 // Texts has a fixed text for each topic. It takes the error's place in the database and in probes,
 // because an error can quote a payload or a broker's address.
 var Texts = map[string]string{
 	"broker":      "the broker is unavailable",
 	"connection":  "handlers keep losing their database connections",
+	"copy":        recovery.CopySummary,
 	"database":    "the database is unavailable",
 	"destination": "the destination can't be reached",
 	"environment": "the database doesn't fit the handler",

@@ -4,6 +4,8 @@
 // the consumer is paused, the worker fetches nothing and begins nothing. It keeps its messages and
 // extends their leases. A worker whose sender gives up goes on fetching; see [State.KeepReceiving].
 //
+// In a copy of the database, an effect is paused without a stored pause; see [State.WatchForCopy].
+//
 // A rename uses the same pause: it pauses the former name, waits, and then moves the claims. No
 // worker may write a claim under the former name after that. So an answer counts only for a few
 // seconds. If it [State.IsOld], the worker asks again before it begins a transaction.
@@ -44,6 +46,7 @@ type State struct {
 	lastActor atomic.Pointer[yekbar.Actor] // who made the last pause
 
 	keepsReceiving atomic.Bool
+	copies         recovery.CopyWatch // without a store, unless the consumer is an effect
 
 	mu             sync.Mutex
 	paused         bool
@@ -68,6 +71,22 @@ func New(store yekbar.OperatorStore, consumer string, log *slog.Logger, onChange
 // about to be replaced. Call it before the first Ask.
 func (s *State) KeepReceiving(keep bool) { s.keepsReceiving.Store(keep) }
 
+// WatchForCopy pauses the consumer while the store's tables are a copy. Call it before the first Ask.
+func (s *State) WatchForCopy(store recovery.CopyStore) { s.copies.Store = store }
+
+// AskForCopy reports whether the tables are a copy now, and then begins the pause. Ask alone finds a
+// copy only at the start.
+func (s *State) AskForCopy(ctx context.Context) (isCopy bool, err error) {
+	isCopy, err = s.copies.Ask(ctx)
+	if !isCopy {
+		return false, err
+	}
+	return true, s.Ask(ctx)
+}
+
+// IsInCopy reports whether the tables are a copy, according to the newest answer.
+func (s *State) IsInCopy() bool { return s.copies.Found() }
+
 // Ask asks the database whether the consumer is paused. After an error, the pause stays as it is.
 func (s *State) Ask(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, request.Timeout)
@@ -75,6 +94,10 @@ func (s *State) Ask(ctx context.Context) error {
 
 	askedAt := time.Now()
 	by, paused, err := s.store.Paused(ctx, s.consumer)
+	if err == nil && s.copies.Follow(ctx) && !paused {
+		by = recovery.CopyActor()
+		paused = true
+	}
 	stopsReceiving := paused
 	if err == nil && paused && s.keepsReceiving.Load() {
 		stopsReceiving, err = s.forbidsStoring(ctx, by)

@@ -138,7 +138,11 @@ func (p *Printer) consumer(now time.Time, c *operate.Consumer, applied bool) {
 	age := func(t operate.Time) string { return words.Age(now, t.Time) }
 	var f fields
 	f.add("consumer", c.Name)
-	if c.Paused != nil {
+	switch {
+	case c.Paused == nil:
+	case c.Paused.At.IsZero():
+		f.addf("paused", "by %s: %s", c.Paused.By, c.Paused.Reason)
+	default:
 		f.addf("paused", "%s ago by %s: %s", age(c.Paused.At), c.Paused.By, c.Paused.Reason)
 	}
 	if c.SelfPaused != nil {
