@@ -23,6 +23,7 @@ func shownPhrases(t *testing.T) (all []string) {
 		"internal/catalog/tables/rows.go":            {"NeededTo"},
 		"internal/records/settings/*.go":             {"risks", "ImportRefusal"},
 		"internal/records/losses/*.go":               {"offsets"},
+		"internal/records/recovery/copy.go":          {"CopyText", "CopyMend"},
 		"internal/operator/textfile/*.go":            {"CheckJSON", "Error", "notText", "errUTF16"},
 		"internal/operator/operate/*.go":             {"HowToResume", "newStandstill", "Losses", "checkResume", "heldUnder", "outboxRow", "Batch", "alreadySent", "changedSince", "skipChanged"},
 		"internal/operator/operate/replay_batch.go":  {"Refused", "NotFound"},
@@ -38,7 +39,11 @@ func shownPhrases(t *testing.T) (all []string) {
 	}
 
 	// A problem of a worker or a relay may be followed by its cause, and by further problems.
-	for pattern, part := range map[string]string{"worker/internal/health/topics.go": "Texts", "outbox/*.go": "problem{}"} {
+	for pattern, part := range map[string]string{
+		"worker/internal/health/topics.go":  "Texts",
+		"outbox/*.go":                       "problem{}",
+		"internal/records/recovery/copy.go": "CopySummary",
+	} {
 		for _, problem := range parseSource(t, pattern).phrases(part) {
 			all = append(all, problem+"{0}")
 		}
