@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"net/textproto"
 	"regexp"
 	"strings"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/webform"
@@ -112,6 +114,18 @@ func TestAViewerSeesNoTextOfASelfPause(t *testing.T) {
 
 		l.get("./").says("has paused itself", "diabetes")
 		l.wantHidden("diabetes")
+	})
+}
+
+func TestAViewerSeesOnlyTheStatusOfAnAnswer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, Config{})
+		l.perform(1, effect.Config{}, failsWith(&textproto.Error{Code: 550, Msg: "no mail about diabetes"}))
+		later(time.Minute)
+
+		l.get("effects").says("diabetes")
+		l.wantHidden("diabetes")
+		l.get("effects").says("SMTP status 550")
 	})
 }
 

@@ -31,19 +31,25 @@ const (
 	crashPage    = "message?consumer=orders&id=crash"
 )
 
-// troubles are the pages of the pharmacy's troubles.
-var troubles = []view{
-	{name: "overview", shows: "#needs li"},
-	{name: "self-pause", address: "consumer?name=billing", shows: "#why .bad"},
-	{name: "causes", address: "failures", shows: ".causes"},
-	{name: "parked", address: "failures?state=parked", shows: ".causes"},
-	{name: "conflicts", address: conflictPage, shows: "td.error"},
-	{name: "conflict", address: conflictPage, shows: ".compare", then: submitting("tbody a")},
-	{name: "crash", address: crashPage, shows: ".last"},
-	{name: "panic", address: "message?id=panic", shows: ".last"},
-	{name: "outbox", address: "outbox", shows: "td.error"},
-	{name: "outbox-message", address: "outbox", shows: ".last", then: submitting("tbody a")},
-	{name: "checks", address: "checks?wait=yes", shows: ".findings li"},
+// troubles returns the pages of the pharmacy's troubles. The short test takes one of each kind.
+func troubles() []view {
+	main := []view{
+		{name: "overview", shows: "#needs li"},
+		{name: "conflict", address: conflictPage, shows: ".compare", then: submitting("tbody a")},
+		{name: "crash", address: crashPage, shows: ".last"},
+		{name: "outbox", address: "outbox", shows: "td.error"},
+		{name: "self-pause", address: "consumer?name=billing", shows: "#why .bad"},
+	}
+	if testing.Short() {
+		return main
+	}
+	return append(main, []view{
+		{name: "causes", address: "failures", shows: ".causes"},
+		{name: "parked", address: "failures?state=parked", shows: ".causes"},
+		{name: "panic", address: "message?id=panic", shows: ".last"},
+		{name: "outbox-message", address: "outbox", shows: ".last", then: submitting("tbody a")},
+		{name: "checks", address: "checks?wait=yes", shows: ".findings li"},
+	}...)
 }
 
 func TestATeamWorksBehindAProxy(t *testing.T) {
@@ -68,6 +74,9 @@ func TestATeamWorksBehindAProxy(t *testing.T) {
 		m.says("billing has paused itself", "Database error 22P02", "5 messages are dead", "2 messages of the outbox were not sent", "HTTP status 422")
 		m.lookWithoutData("-guest", `document.querySelector("form[method=post] button:not([type=button])")`)
 
+		m.open("checks?wait=yes")
+		m.says("dead messages: 2")
+
 		m.open("failures")
 		m.says("Panic at", "Processes ended while they handled it", "The ID was used before")
 		m.TabTo(".causes a", "Panic at")
@@ -82,7 +91,7 @@ func TestATeamWorksBehindAProxy(t *testing.T) {
 		m.open(causeLink)
 		m.says("the handler panicked: " + illness)
 		if !testing.Short() {
-			lookAt(m.T, m.Page, m.site, "-support", troubles)
+			lookAt(m.T, m.Page, m.site, "-support", troubles())
 		}
 
 		m.openConflict()
@@ -228,7 +237,7 @@ func (m member) wantStatus(want int, fetch string) {
 // lookWithoutData looks at each trouble. No page may have the illness, and on none may the
 // JavaScript expression forbidden be true.
 func (m member) lookWithoutData(suffix, forbidden string) {
-	for _, v := range troubles {
+	for _, v := range troubles() {
 		lookAt(m.T, m.Page, m.site, suffix, []view{v})
 		if m.Is(fmt.Sprintf(`document.documentElement.outerHTML.includes(%q)`, illness)) {
 			m.Errorf("%s%s shows the illness", v.name, suffix)
