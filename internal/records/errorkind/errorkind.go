@@ -6,6 +6,7 @@
 package errorkind
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -59,14 +60,15 @@ func Of(err error) Facts {
 		return Facts{Kind: Panic, Place: stack.Parse(panicked.Stack).PanicPlace()}.checked()
 	}
 
-	f := Facts{Code: databaseCode(err), Place: stack.PlaceOf(err)}
+	var f Facts
 	var marked *markedError
 	if errors.As(err, &marked) {
-		f.Kind = marked.kind
-		f.Code = marked.code
+		f = marked.facts
 	} else {
+		f.Code = databaseCode(err)
 		f.Kind = kindOf(err, f.Code != "")
 	}
+	f.Place = cmp.Or(f.Place, stack.PlaceOf(err))
 	return f.checked()
 }
 
@@ -116,17 +118,24 @@ func databaseCode(err error) string {
 // With returns err with a kind that its types don't show. status is that of an answer, or 0. The
 // error's text stays the same.
 func With(err error, kind Kind, status int) error {
-	marked := &markedError{error: err, kind: kind}
+	facts := Facts{Kind: kind}
 	if status > 0 {
-		marked.code = strconv.Itoa(status)
+		facts.Code = strconv.Itoa(status)
 	}
-	return marked
+	return facts.On(err)
+}
+
+// On returns err with these facts. It is for an error that has only the text of another one.
+func (f Facts) On(err error) error {
+	if f == (Facts{}) {
+		return err
+	}
+	return &markedError{err, f}
 }
 
 type markedError struct {
 	error
-	kind Kind
-	code string
+	facts Facts
 }
 
 func (e *markedError) Unwrap() error { return e.error }
