@@ -20,7 +20,7 @@ func (pauseCommand) Help() string {
 
 A pause of a consumer doesn't stop the calls that its handler has already planned. To stop those, also pause the effect, by its name.
 
-Run it with --all in a copy of production, before any program starts there. Otherwise the copy repeats waiting calls, publishes its outbox, and can take production's messages. Consumers that start later are paused too. HTTP handlers, and your own calls of Process, go on. A paused worker still joins its Kafka group or MQTT session, so give the copy its own broker.
+Run it with --all in a copy of production, before any program starts there. Otherwise the copy can take production's messages. Unless it is a dump of PostgreSQL, it also repeats waiting calls, and publishes its outbox. Consumers that start later are paused too. HTTP handlers, and your own calls of Process, go on. A paused worker still joins its Kafka group or MQTT session, so give the copy its own broker.
 
 JSON: action, consumer, by, reason, warnings[].
 
@@ -47,6 +47,8 @@ type resumeCommand struct {
 // Help returns what --help prints below the summary.
 func (resumeCommand) Help() string {
 	return `The consumer's workers start messages again within seconds.
+
+With --all, it ends yekbar pause --all, and the pause of effects and relays in a database that was loaded from a dump. If that dump was a restore, run yekbar recover instead.
 
 After a worker has raised the alarm of a restore, no effect can be resumed: only yekbar recover ends that alarm.
 

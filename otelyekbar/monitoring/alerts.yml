@@ -47,8 +47,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Yekbar has paused {{ $labels.messaging_consumer_group_name }}, because the database has lost claims. It makes no calls until a person acts."
-          description: "Only a recovery ends this pause, because calls could be made twice. For the way out, run: yekbar doctor"
+          summary: "Yekbar has paused {{ $labels.messaging_consumer_group_name }}, because the database has lost claims, or was loaded from a dump. It makes no calls until a person acts."
+          description: "Calls could be made twice. For the way out, run: yekbar doctor"
 
       - alert: YekbarDatabaseRestored
         expr: max without (instance, pod, node, pod_template_hash) (yekbar_database_restored) > 0

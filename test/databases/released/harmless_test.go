@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -156,6 +158,7 @@ func TestPgUpgradeIsHarmless(t *testing.T) {
 	}
 }
 
+// On PostgreSQL, a person must say that the copy is no restore. The other databases can't tell.
 func TestAMoveByDumpIsHarmless(t *testing.T) {
 	t.Parallel()
 	onEachDatabase(t, func(t *testing.T, d drivers.Driver) {
@@ -167,6 +170,10 @@ func TestAMoveByDumpIsHarmless(t *testing.T) {
 			backup := servers.Dump(t, f.url)
 			f.site = siteAt(t, d, "")
 			f.restore(backup)
+			if f.dialect == schema.PostgreSQL {
+				resume := must.Get(must.Get(operate.New(f.store)).PlanPauseAll(t.Context(), false))
+				must.Get(resume.Apply(t.Context(), yekbar.Actor{Name: "ada", Reason: "the database has moved"}))
+			}
 		})
 	})
 }

@@ -188,7 +188,7 @@ func TestStepsWithoutRecoverChargeTwice(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
 	follow := func(s *shop) {
-		s.operate("yekbar migrate; yekbar pause " + s.effect + " --reason restore")
+		s.operate("yekbar migrate; yekbar pause " + s.effect + " --reason restore; yekbar resume --all --reason restore")
 		if strings.HasPrefix(s.broker, "nats:") {
 			s.operate("yekbar rewind inventory --reason restore --workers-stopped")
 		}
