@@ -44,6 +44,13 @@ type source struct {
 }
 
 func (p *process) subscribe(to *subscription) *source {
+	// A forgotten rename also changes the subscription, so no acknowledged message shows it.
+	if to == p.world.orders && p.release.name[consumerRole] == undeclared {
+		caps := to.caps
+		caps.Subscription += " renamed"
+		to = p.newSubscription(to.name, caps, to.db)
+	}
+
 	s := &source{Positioner: to.positioner(), subscription: to, p: p}
 	p.sources = append(p.sources, s)
 	return s
