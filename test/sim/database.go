@@ -76,6 +76,7 @@ type Database struct {
 	close   func()
 	bySQL   func(ctx context.Context, tx any, topic, key, payload, options string) error
 	turn    chan struct{} // see inTurn
+	isCopy  bool          // see dump.go; it needs the lock
 }
 
 // Database returns the tables for Run.

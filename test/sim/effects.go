@@ -98,6 +98,7 @@ func (s store) FindCalls(ctx context.Context, consumer string, ids []string) (ma
 func (p *process) charge(ctx context.Context, e *effect.Call) (_ []byte, err error) {
 	var it *item
 	p.locked(func() {
+		p.checkNoCopy(e.ID)
 		if p.callsTooEarly(e.ID) {
 			err = provider.refused
 		} else if it, err = p.checkCall(e), p.useTurn(e.ID); err != nil {

@@ -73,7 +73,7 @@ func (p *process) checkRelayHealth(row yekbar.WorkerMinute) {
 	// the other relays do, which can take a Lease and two looks.
 	hasSeenOthers := time.Since(p.stoodAsideAt) > p.relay.Lease+45*time.Second
 
-	if row.Kind == minutes.Relay && len(row.Problems) > 0 && atEase && hasSeenOthers {
+	if row.Kind == minutes.Relay && len(row.Problems) > 0 && atEase && hasSeenOthers && !p.db.isCopy {
 		p.violate("relay's health", "%s reports %q without a cause", p.name, row.Problems)
 	}
 }
@@ -166,6 +166,7 @@ func (p *process) arrives(m *yekbar.Message) error {
 		return broker.ErrOutage
 	}
 	p.checkNotPaused(it)
+	p.checkNoCopy(it.name)
 	if _, err := p.failure(it); err != nil {
 		p.about(it.id).failures++
 		return err

@@ -154,7 +154,7 @@ func (w *world) newProcess(slot int, name string, r release) *process {
 	}
 	brokerDown := w.on["outage"] && pick(w.random, true, false)
 	p.shop = p.app.Keyed("shop", p.serve, httpkey.Config{Caller: callerOf, Timeout: timeout})
-	if slot == 0 || !w.oneConsumer {
+	if consumes := slot == 0 || !w.oneConsumer; consumes && !r.onlySends {
 		wc := wc
 		if wc.FormerNames = r.formerNames(consumerRole); w.on["retention"] && !w.datesCopies() {
 			wc.AllowShortRetention = "the simulation wants late duplicates"

@@ -40,6 +40,7 @@ type release struct {
 	name      [2]string // by role
 	takesOver string
 	renamed   [2]bool // the role has its other name in FormerNames
+	onlySends bool    // it has no consumer of the orders
 
 	scope                    string // "", "global" or "topic"
 	ownID                    bool   // a function that keeps the keys

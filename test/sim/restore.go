@@ -51,6 +51,7 @@ func (w *world) restore() {
 			lost, restoredAt = w.orders.db, time.Now()
 			requests = w.goBack(b)
 		})
+		w.startOnDump()
 		w.withPausesToBeSafe(func() {
 			if s.process != nil {
 				s.outlive()
@@ -80,6 +81,7 @@ func (w *world) restore() {
 func (w *world) goBack(b backup) (requests []*item) {
 	w.log("*** the database is restored")
 	w.orders.db, w.memory, w.restored, w.recovering = b.db, b.memory, true, true
+	b.db.isCopy = w.on["dump"]
 	for _, it := range slices.DeleteFunc(w.sortedItems(), (*item).inLedger) { // the ledger has its own database
 		was, known := b.items[it]
 		switch {
