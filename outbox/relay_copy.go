@@ -43,8 +43,9 @@ func (l *loop) pauseForCopy() {
 	if !l.inCopy {
 		l.inCopy = true
 		l.health.expect(recovery.ErrCopy, 0, problem{recovery.CopySummary, recovery.ErrCopy})
-		l.config.Logger.Error("yekbar/outbox: "+recovery.ErrCopy.Error(), "relay", l.config.Name)
+		l.config.Logger.Error("yekbar/outbox: "+l.copies.Problem().Error(), "relay", l.config.Name)
 	}
+	l.health.explain(recovery.ErrCopy, l.copies.Problem())
 }
 
 // endPauseForCopy does nothing unless the relay was paused in a copy.

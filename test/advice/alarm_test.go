@@ -190,6 +190,26 @@ func TestAnAlarmHoldsTheEffectsThatARecoveryKeepsPaused(t *testing.T) {
 	})
 }
 
+// A process keeps running on a dump, while a worker elsewhere raises the alarm.
+func TestACopyAdvisesNoResumeDuringAnAlarm(t *testing.T) {
+	onSite(t, "in Health and doctor", func(s *site) {
+		startingOnADump(s)
+		must.Succeed(s, recovery.RaiseAlarm(s.Context(), s.store, "stock"))
+		s.pass(time.Minute)
+
+		health := fmt.Sprint(s.pods[0].app.Health())
+		if strings.Contains(health, "yekbar resume") || strings.Count(health, "yekbar recover --reason TEXT") != 2 {
+			s.Errorf("the effect and the relay must both name the recovery, and no resume. Health is: %s", health)
+		}
+		if advice := strings.Join(s.findings(), "\n"); strings.Contains(advice, "yekbar resume") {
+			s.Errorf("doctor says:\n%s", advice)
+		}
+
+		pausingAll(false)(s)
+		s.wantNoCharge()
+	})
+}
+
 // An effect has no pause just after the alarm, or if an earlier release has resumed it.
 func TestAnAlarmHoldsAnEffectWithoutAPause(t *testing.T) {
 	raise := func(s *site) {

@@ -3,9 +3,11 @@ package recovery
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/records/settings"
 )
 
 // Tables that were loaded from a dump are a copy. The original may have made their waiting calls
@@ -39,7 +41,7 @@ const (
 	CopyMend  = "after a restore, stop all workers and run yekbar recover --reason TEXT; after a move, or in a copy that has its own broker and providers, run yekbar resume --all --reason TEXT"
 
 	// CopySummary is short enough for a probe, and for a row of yekbar status.
-	CopySummary = "paused in a copy of the database, until yekbar recover or yekbar resume --all"
+	CopySummary = "paused in a copy of the database; for the way out, run yekbar doctor"
 )
 
 // ErrCopy is the problem that workers of effects and relays report in a copy.
@@ -47,20 +49,24 @@ var ErrCopy = errors.New(CopyText + ": " + CopyMend)
 
 // CopyActor returns the actor that is shown for the pause of an effect in a copy. It is never stored.
 func CopyActor() yekbar.Actor {
-	return yekbar.Actor{Name: "yekbar", Reason: CopyCause + "; yekbar recover or yekbar resume --all ends the pause"}
+	return yekbar.Actor{Name: "yekbar", Reason: CopyCause + "; for the way out, run yekbar doctor"}
 }
 
 // A CopyWatch knows whether the tables of one worker or relay are a copy. Its zero value has no
 // store, and finds none. It is safe for concurrent use.
 type CopyWatch struct {
-	Store  CopyStore
-	answer atomic.Pointer[bool] // nil before the first answer
+	Store    CopyStore
+	answer   atomic.Pointer[bool] // nil before the first answer
+	hasAlarm atomic.Bool          // the alarm of a restore is open in the copy
 }
 
 // Ask asks the store. A dump can be loaded under a running process. So call Ask after each read of
 // calls or messages, and before you act on them.
 func (w *CopyWatch) Ask(ctx context.Context) (isCopy bool, err error) {
 	isCopy, err = IsCopy(ctx, w.Store)
+	if isCopy {
+		w.askForAlarm(ctx)
+	}
 	if err == nil {
 		w.answer.Store(&isCopy)
 	}
@@ -80,4 +86,21 @@ func (w *CopyWatch) Follow(ctx context.Context) bool {
 func (w *CopyWatch) Found() bool {
 	answer := w.answer.Load()
 	return answer != nil && *answer
+}
+
+// Problem returns ErrCopy. While the alarm of a restore is open, it names only the recovery instead.
+func (w *CopyWatch) Problem() error {
+	if w.hasAlarm.Load() {
+		return fmt.Errorf("%s: %w", CopyText, yekbar.ErrRestoreAlarm)
+	}
+	return ErrCopy
+}
+
+// askForAlarm ignores errors, because the answer only chooses a text.
+func (w *CopyWatch) askForAlarm(ctx context.Context) {
+	operator, _ := yekbar.Find[yekbar.OperatorStore](w.Store)
+	remembered, _ := yekbar.Find[settings.Store](w.Store)
+	if alarm, err := ReadAlarm(ctx, operator, remembered); err == nil {
+		w.hasAlarm.Store(alarm != nil)
+	}
 }

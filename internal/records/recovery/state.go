@@ -45,7 +45,7 @@ const (
 // function claim reads its stage.
 type State struct {
 	Stage         Stage     `json:"stage"`
-	Began         time.Time `json:"began_at,omitzero"`
+	Began         time.Time `json:"began_at"`
 	SameKeysSince time.Time `json:"same_keys_since,omitzero"`
 	Names         []string  `json:"names,omitempty"`  // the consumers and effects of the backup
 	Marked        []string  `json:"marked,omitempty"` // the effects whose calls are marked

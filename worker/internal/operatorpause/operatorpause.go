@@ -87,6 +87,9 @@ func (s *State) AskForCopy(ctx context.Context) (isCopy bool, err error) {
 // IsInCopy reports whether the tables are a copy, according to the newest answer.
 func (s *State) IsInCopy() bool { return s.copies.Found() }
 
+// CopyProblem says that the tables are a copy, and how to go on.
+func (s *State) CopyProblem() error { return s.copies.Problem() }
+
 // Ask asks the database whether the consumer is paused. After an error, the pause stays as it is.
 func (s *State) Ask(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, request.Timeout)
