@@ -19,6 +19,10 @@ import (
 
 // A CopyStore can tell whether its tables are a copy.
 type CopyStore interface {
+	// These two show whether the alarm of a restore is open, which changes the advice in a copy.
+	yekbar.OperatorStore
+	settings.Store
+
 	// IsCopy reports whether the tables were loaded from a dump, or by logical replication, and
 	// nobody has accepted that. It is false if the database has no sign of that.
 	IsCopy(ctx context.Context) (bool, error)
@@ -98,9 +102,7 @@ func (w *CopyWatch) Problem() error {
 
 // askForAlarm ignores errors, because the answer only chooses a text.
 func (w *CopyWatch) askForAlarm(ctx context.Context) {
-	operator, _ := yekbar.Find[yekbar.OperatorStore](w.Store)
-	remembered, _ := yekbar.Find[settings.Store](w.Store)
-	if alarm, err := ReadAlarm(ctx, operator, remembered); err == nil {
+	if alarm, err := ReadAlarm(ctx, w.Store, w.Store); err == nil {
 		w.hasAlarm.Store(alarm != nil)
 	}
 }
