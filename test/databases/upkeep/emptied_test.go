@@ -128,7 +128,12 @@ func TestAdviceDuringARestore(t *testing.T) {
 			s.exec("INSERT INTO {" + table + "} SELECT * FROM dump_" + table) // fails if Migrate has added rows
 		}
 
-		s.sell(s.migrate(), "a", "b")
+		s.migrate()
+		if s.dialect == schema.PostgreSQL {
+			s.wantDoctorToSeeACopy()
+			s.setPauseAll(false)
+		}
+		s.sell(st, "a", "b")
 	})
 }
 
