@@ -196,8 +196,11 @@ func (p *Page) Screenshot() []byte {
 	p.t.Helper()
 	var size fields
 	p.Eval(`({x: 0, y: 0, width: innerWidth, height: document.documentElement.scrollHeight, scale: 1})`, &size)
+
+	// If a page from right to left fits its window, Chromium would shift it in a capture beyond the window.
+	isLong := p.Is(`document.documentElement.scrollHeight > innerHeight`)
 	var shot struct{ Data []byte }
-	p.call("Page.captureScreenshot", fields{"clip": size, "captureBeyondViewport": true}, &shot)
+	p.call("Page.captureScreenshot", fields{"clip": size, "captureBeyondViewport": isLong}, &shot)
 	return shot.Data
 }
 

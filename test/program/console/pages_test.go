@@ -16,6 +16,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/console"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/webform"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/browser"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -58,6 +59,7 @@ var details = []view{
 	{name: "message-dead", address: "failures?consumer=inventory", shows: "form:not(#bulk) [value=replay]", then: submitting(".messages tbody a[href*=order-]")},
 	{name: "message-long", address: "message?id=" + long, shows: "[value=replay]"},
 	{name: "message-values", address: "message?id=" + long, shows: "[value=correct]", then: submitting("form[action*=values] button")},
+	{name: "message-typo", address: "message?id=" + long, shows: "#refused:focus ~ .if-correct", then: correcting("{,")},
 	{name: "message-conflict", address: "message?id=order-20", shows: ".compare"},
 	{name: "message-unknown", address: "message?consumer=charge-card&id=order-21", shows: "[value=done]"},
 	{name: "message-outbox", address: "outbox", shows: "[value=retry]", then: submitting("tbody a")},
@@ -70,6 +72,16 @@ func submitting(selector string) func(*browser.Page) {
 	return func(p *browser.Page) {
 		p.Eval(fmt.Sprintf(`for (const e of document.getElementsByName("reason")) e.value = %q; document.querySelector(%q).focus()`, long, selector), nil)
 		p.Submit()
+	}
+}
+
+// correcting replays the message of a page with another payload.
+func correcting(payload string) func(*browser.Page) {
+	return func(p *browser.Page) {
+		submitting("form[action*=values] button")(p)
+		p.Eval(fmt.Sprintf(`document.querySelector("[value=correct]").click(); document.querySelector("textarea").value = %q`, payload), nil)
+		submitting(".decision .primary")(p)
+		p.Wait(`document.activeElement.id == "refused"`)
 	}
 }
 
@@ -98,6 +110,14 @@ func TestEveryPageFitsItsWindow(t *testing.T) {
 			t.Error("Persian is not from right to left")
 		}
 		lookAt(t, p, base, "-persian", all)
+
+		// Only a real database has the findings about its server.
+		p.Open(base + "checks?wait=yes")
+		var checks string
+		p.Eval(`document.getElementById("checks").innerHTML`, &checks)
+		if left := webform.Latin(checks, "inventory charge-card PostgreSQL Debian KiB MiB on off read committed active idle in transaction"); left != nil {
+			t.Errorf("the checks have the English words %q", left)
+		}
 	})
 	t.Run("down", func(t *testing.T) {
 		database.Down()
@@ -130,6 +150,10 @@ func mount(t *testing.T, store any) string {
 	return site.URL + "/admin/yekbar/"
 }
 
+// isCut finds what Overflow lets pass: a part that scrolls sideways, and one without its padding.
+const isCut = `[...document.querySelectorAll("nav, .scroll")].some(e => e.scrollWidth > e.clientWidth + 1) ||
+	[...document.querySelectorAll(".panel .body")].some(e => getComputedStyle(e).display == "contents")`
+
 // lookAt opens each page, and shows it light, dark and on a phone.
 func lookAt(t *testing.T, p *browser.Page, base, suffix string, views []view) {
 	t.Helper()
@@ -149,6 +173,9 @@ func lookAt(t *testing.T, p *browser.Page, base, suffix string, views []view) {
 			p.Set(look.options)
 			if wide := p.Overflow(); wide != "" {
 				t.Errorf("%s: %s", name, wide)
+			}
+			if look.name == "phone" && p.Is(isCut) {
+				t.Errorf("%s: a menu or a table is cut, or a part of a panel touches its edge", name)
 			}
 			if *screenshots == "" {
 				continue

@@ -296,6 +296,9 @@ func (s *site) eachRow(table string, add func(string, ...any)) {
 			if b, ok := v.([]byte); ok {
 				v = string(b)
 			}
+			if names[i] == "home" { // it tells one database from another
+				v = "*"
+			}
 			values[i] = fmt.Sprint(names[i], "=", v)
 		}
 		add(table, values...)
