@@ -145,17 +145,21 @@ func (v *visit) pause() error {
 	if err != nil {
 		return err
 	}
+
+	var result operate.Change
 	err = v.write(func(ctx context.Context) error {
 		p, err := v.op.PlanPause(ctx, v.query.Get("name"), action == "pause")
 		if err == nil {
-			_, err = p.Apply(ctx, by)
+			result, err = p.Apply(ctx, by)
 		}
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return v.redirect(v.here("done", action))
+
+	// The plan warns only if the consumer had that state already.
+	return v.redirect(v.here("done", action, "skipped", len(result.Warnings)))
 }
 
 // planOne changes the message that the message page shows.

@@ -43,7 +43,8 @@ func PauseOf(c yekbar.ConsumerStatus) PauseKind {
 // after a restore, an effect must not run until a person has decided about its calls. The pauses
 // of yekbar pause --all and of a rename can end without that decision.
 //
-// A person who pauses one consumer, and a store that renames one, don't ask this rule.
+// A person who pauses one consumer replaces any pause but that of another person, and doesn't ask
+// this rule. Nor does a store that renames a consumer.
 // Neither does yekbar recover: its first part keeps every pause, and --nothing-restored gives the
 // pause of an alarm back to yekbar pause --all.
 func (k PauseKind) Replaces(present PauseKind) bool {
