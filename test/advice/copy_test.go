@@ -111,6 +111,9 @@ func (s *site) wantPausedInACopy() {
 	if overview := s.overview(); !slices.ContainsFunc(overview, func(title string) bool { return strings.Contains(title, "charge is paused") }) {
 		s.Errorf("the overview has %q", overview)
 	}
+	if !strings.Contains(s.page("/consumer?name=charge"), "yekbar resume --all") {
+		s.Error("the effect's page doesn't name the command")
+	}
 	for _, finding := range s.findings() {
 		if strings.Contains(finding, "yekbar resume charge") {
 			s.Errorf("doctor gives advice that can't work: %s", finding)

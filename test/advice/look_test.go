@@ -106,20 +106,24 @@ var (
 	htmlTag   = regexp.MustCompile(`<[^>]*>`)
 )
 
-// overview returns the titles of what needs a person, by the console's first page.
-func (s *site) overview() (titles []string) {
+// page returns a page of the console.
+func (s *site) page(path string) string {
 	pages, err := console.New(s.store, console.Config{
 		User: func(*http.Request) (console.User, bool) { return console.User{Name: "ada", View: true}, true },
 	})
 	must.Succeed(s, err)
 
 	page := httptest.NewRecorder()
-	pages.ServeHTTP(page, httptest.NewRequestWithContext(s.Context(), http.MethodGet, "/", nil))
+	pages.ServeHTTP(page, httptest.NewRequestWithContext(s.Context(), http.MethodGet, path, nil))
 	if page.Code != http.StatusOK {
-		s.Fatalf("the overview has the status %d", page.Code)
+		s.Fatalf("the page %s has the status %d", path, page.Code)
 	}
+	return page.Body.String()
+}
 
-	for _, need := range needTitle.FindAllString(page.Body.String(), -1) {
+// overview returns the titles of what needs a person, by the console's first page.
+func (s *site) overview() (titles []string) {
+	for _, need := range needTitle.FindAllString(s.page("/"), -1) {
 		titles = append(titles, htmlTag.ReplaceAllString(need, ""))
 	}
 	return titles
