@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/run/mark"
+	"github.com/yekbar-go/yekbar/internal/run/stack"
 )
 
 // This file finds out whose fault a failed attempt is. Only a message's own failure may count
@@ -88,7 +89,15 @@ func (a *attempt) markOrigin(err error) error {
 // driver often reports an interrupted statement as a lost connection, and a slow handler must not
 // pass for an outage.
 func timeoutError(limit time.Duration, err error) error {
-	return fmt.Errorf("%w (%v): %v", ErrTimeout, limit, err) //nolint:errorlint // see above
+	timeout := fmt.Errorf("%w (%v): %v", ErrTimeout, limit, err) //nolint:errorlint // see above
+
+	// The place at which the handler was late, or has then panicked, stays known.
+	place := stack.PlaceOf(err)
+	var panicked *PanicError
+	if errors.As(err, &panicked) {
+		place = stack.Parse(panicked.Stack).PanicPlace()
+	}
+	return stack.WithPlace(timeout, place)
 }
 
 // blame says which item of a batch err is about. For a single item it returns err.

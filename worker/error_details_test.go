@@ -77,6 +77,9 @@ func TestFailuresNameTheirPlace(t *testing.T) {
 					if !place.MatchString(errortext.Pattern(stored)) || stamp.Release != "v3" || !stamp.At.After(previous) || stamp.At.After(held[0].At) {
 						t.Errorf("want the place, the time and the release in %s", stored)
 					}
+					if !place.MatchString(stamp.Place + ": ") {
+						t.Errorf("want the place among the facts of %s", stored)
+					}
 					previous = stamp.At
 				}
 				if !place.MatchString(log.String()) || strings.Count(log.String(), " stack=") != test.stacks {
