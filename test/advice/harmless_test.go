@@ -59,6 +59,11 @@ func TestHarmlessChangesNeedNoStep(t *testing.T) {
 				s.start(other)
 			},
 		},
+		"a new consumer for the broker of another region": {change: func(s *site) {
+			abroad := mailer("")
+			abroad.source = func(source) source { return otherBroker().Source("orders") }
+			s.start(abroad)
+		}},
 		"a new consumer after the removal of another": {change: func(s *site) {
 			s.deploy(s.withMailer("mails"))
 			s.deploy(release{})

@@ -30,6 +30,6 @@ func TestEqualNamesOnTwoServersBothRun(t *testing.T) {
 	f.wantExact()
 	f.useBroker(servers.StartNATS(t, servers.Options{}).URL())
 	f.config.Consumer = []string{"billing-abroad"}
-	f.launch(current).books().stop(sameMessages)
+	f.launch(current).books().stop()
 	first.stop()
 }

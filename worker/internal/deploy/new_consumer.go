@@ -116,7 +116,7 @@ func (c *Checks) mayBeFormerName(ctx context.Context, other yekbar.ConsumerStatu
 
 	// With a subscription of its own, the consumer can only have replaced one of the same program.
 	if !ReadsOneOf(c.Source, stored.Queues) {
-		if !mayShareMessages(c.Caps.Subscription, other.Subscription) {
+		if !mayShareMessages(c.Caps.Subscription, other.Subscription) || c.isOnOtherBroker(other) {
 			return false, nil
 		}
 		if same, err := c.isOfThisProgram(ctx, other); !same || err != nil {
@@ -133,6 +133,16 @@ func (c *Checks) mayBeFormerName(ctx context.Context, other yekbar.ConsumerStatu
 
 	// This comes last, because it may wait.
 	return !siblings.Has(ctx, other.Name), ctx.Err()
+}
+
+// isOnOtherBroker is for a consumer that reads none of this worker's queues. It reports whether that
+// consumer's subscription has the same name all the same, as in another region.
+//
+// The ID of a queue may also change with the broker's address. So this counts only if the broker keeps
+// acknowledged messages: there the check for a restore would find the claims of a former name.
+func (c *Checks) isOnOtherBroker(other yekbar.ConsumerStatus) bool {
+	queuesKnown := len(queueHashes(c.Source)) > 0 && len(c.Remembered.All[other.Name].Queues) > 0
+	return c.Positioner != nil && queuesKnown && other.Subscription == c.Caps.Subscription
 }
 
 // mayShareMessages reports whether two subscriptions may get the same messages. It is false if their
