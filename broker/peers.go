@@ -1,11 +1,13 @@
 package broker
 
-// Addressed is an optional interface of a Publisher that can say where it publishes. Relays
-// of one outbox use it to notice that they would send a topic to different places.
+// Addressed is an optional interface of a Publisher that can say where it publishes. A relay is
+// refused if it would send a topic to another place than the outbox's earlier relays. Without
+// addresses, only relays of different programs are told apart.
 type Addressed interface {
 	// Addresses returns the known names of the destination, such as its hosts and its
 	// cluster's ID, without credentials. Publishers with a name in common have the same
-	// destination. It returns nil if none is known, and doesn't ask the server.
+	// destination, so one name must stay the same after a restart or a failover. Only hashes of
+	// the names are stored. It returns nil if none is known, and doesn't ask the server.
 	Addresses() []string
 }
 

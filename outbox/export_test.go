@@ -90,3 +90,6 @@ func (l *loop) problems(idle bool) (problems []string) {
 	}
 	return problems
 }
+
+// SetProgram lets a relay be that of another program.
+func SetProgram(r *Relay, program string) { r.program = program }

@@ -34,7 +34,7 @@ type aside struct {
 	began     time.Time
 	left      time.Time // when the relay gave its lanes back; zero: it is still doing so
 	helped    bool      // a row that waited is gone: another relay has published it, or a person has discarded it
-	freeSince time.Time // since when some lanes have had no relay; zero: all have one
+	freeSince freeSince
 }
 
 // A backlogWatch follows the rows that wait for a destination's unavailable topics, in all lanes.
@@ -79,7 +79,7 @@ func (l *loop) stayAside(now time.Time) {
 		l.leave()
 	case now.Sub(a.left) >= longestAside:
 		l.comeBack("the destination may be available again")
-	case !a.freeSince.IsZero() && now.Sub(a.freeSince) > l.timeToTakeLanes():
+	case a.freeSince.longerThan(l.timeToTakeLanes()):
 		l.comeBack("no other relay takes the lanes")
 	}
 }
@@ -107,26 +107,11 @@ func (l *loop) leave() {
 		return
 	}
 
-	for number, lane := range l.lanes {
-		delete(l.lanes, number)
-		l.dropLane(lane.Lane)
-	}
-
-	l.leasing = true
-	l.call(func() func() {
-		err := l.ask(callLease, func(ctx context.Context) error { return l.queue.Leave(ctx, l.config.Name) })
-
-		return func() {
-			l.leasing = false
-			if !l.answered(callLease, err) {
-				return
-			}
-
-			l.aside.left = time.Now()
-			l.aside.from.backlog.lookAt = l.nextLookAt()
-			l.config.Logger.Info("yekbar/outbox: the relay has given its lanes back, because other relays may reach the destination",
-				"relay", l.config.Name, "destination", l.aside.from.name)
-		}
+	l.leaveLanes(func() {
+		l.aside.left = time.Now()
+		l.aside.from.backlog.lookAt = l.nextLookAt()
+		l.config.Logger.Info("yekbar/outbox: the relay has given its lanes back, because other relays may reach the destination",
+			"relay", l.config.Name, "destination", l.aside.from.name)
 	})
 }
 
@@ -139,15 +124,6 @@ func (l *loop) comeBack(why string) {
 	l.leaseAt = time.Now()
 	l.lease(l.leaseAt)
 	l.config.Logger.Info("yekbar/outbox: the relay leases its share again", "relay", l.config.Name, "reason", why)
-}
-
-// noteFreeLanes is told after each poll whether some lanes have no relay.
-func (a *aside) noteFreeLanes(free bool) {
-	if !free {
-		a.freeSince = time.Time{}
-	} else if a.freeSince.IsZero() {
-		a.freeSince = time.Now()
-	}
 }
 
 func (l *loop) nextLookAt() time.Time { return time.Now().Add(l.timeToTakeLanes() + cutOffAfter) }

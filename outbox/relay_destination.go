@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"reflect"
+	"sync/atomic"
 	"time"
 
 	"github.com/yekbar-go/yekbar/broker"
@@ -16,6 +17,10 @@ type destination struct {
 	name      string
 	batch     int // how many messages a call of Publish may get at the moment
 	calls     int // how many calls of Publish are running
+
+	// A publisher that connects after the start; see admitLate.
+	late         abilities.Opening // nil: it has been open from the start
+	lateAdmitted atomic.Bool
 
 	// The scan has dealt with all of the destination's rows up to the cursor, and reads on from
 	// there. See placement.
@@ -58,6 +63,7 @@ const (
 
 func newDestination(p broker.Publisher, name string, c RelayConfig) *destination {
 	return &destination{
+		late:      abilities.OfPublisher(p).Opening,
 		publisher: p,
 		name:      name,
 		batch:     min(c.Batch, firstBatch),

@@ -30,6 +30,7 @@ const (
 //     errors are [broker.ErrOutage]. Transactions can still add messages.
 //   - A call of Publish is blocked: it still runs 5 s after its time limit, RelayConfig.Lease.
 //   - Rows of the table outbox_lanes were deleted, so no relay publishes the messages of these lanes.
+//   - A person has given the outbox other destinations, so this relay publishes nothing.
 //
 // A relay without messages doesn't know whether its destinations are available, and is
 // healthy. So is one that is paused or doesn't run. Refused and dead messages are no
@@ -43,8 +44,9 @@ func (r *Relay) Health() error {
 	return errors.Join(errs...)
 }
 
-// Prepared returns a channel that is closed when Run has registered the relay in the
-// database. Before that, a nil from Health says nothing about the database.
+// Prepared returns a channel that is closed when Run has compared the relay's destinations with
+// those in the database, and has not been refused. Before that, a nil from Health says nothing
+// about the database.
 func (r *Relay) Prepared() <-chan struct{} { return r.prepared }
 
 // A problem is a reason why the relay is unhealthy.
@@ -58,7 +60,7 @@ type health struct {
 	process atomic.Pointer[standstill.Watch] // set by Run
 
 	mu       sync.Mutex
-	concerns map[any]concern // by databaseCall, by *topic, by the first *entry of a call of Publish, or by lanesMissing
+	concerns map[any]concern // by databaseCall, by *topic, by the first *entry of a call of Publish, or by a summary
 }
 
 // A concern is a running call or a failure. It becomes a problem unless it ends in time. So a

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/records/destinations"
 )
 
 // A Route sends the messages of matching topics to a publisher.
@@ -33,23 +34,4 @@ func (r Route) validate() error {
 	return nil
 }
 
-func (r Route) matches(topic string) bool {
-	rest := topic
-	for p := range strings.SplitSeq(r.Pattern, ".") {
-		if p == ">" {
-			return rest != ""
-		}
-
-		part, after, more := strings.Cut(rest, ".")
-		partMatches := part != "" && (p == "*" || p == part)
-		if !partMatches {
-			return false
-		}
-
-		rest = after
-		if more && after == "" {
-			return false // the topic ends with a dot
-		}
-	}
-	return rest == ""
-}
+func (r Route) matches(topic string) bool { return destinations.Matches(r.Pattern, topic) }

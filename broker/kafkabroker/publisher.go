@@ -119,9 +119,10 @@ func NewPublisher(ctx context.Context, c PublisherConfig) (*Publisher, error) {
 	// Only Addresses needs the cluster's ID, so the publisher also works without it.
 	askCtx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+	p.addresses = slices.Clone(c.Brokers)
 	metadata, err := p.admin.BrokerMetadata(askCtx)
 	if err == nil && metadata.Cluster != "" {
-		p.addresses = append([]string{metadata.Cluster}, c.Brokers...)
+		p.addresses = append(p.addresses, metadata.Cluster)
 	}
 
 	p.sender, err = p.newSender()

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
@@ -19,6 +20,7 @@ const defaultMaxSize = 1 << 20
 type Broker struct {
 	config Config
 	id     string // differs from that of any other broker, also in another process
+	number int64  // 1 for the first broker of the process
 
 	mu      sync.Mutex
 	topics  map[string]*topic
@@ -27,6 +29,9 @@ type Broker struct {
 	faults  faults
 }
 
+// made counts the brokers of the process.
+var made atomic.Int64
+
 // New returns an empty broker.
 func New(c Config) *Broker {
 	c.Topics = slices.Clone(c.Topics)
@@ -34,6 +39,7 @@ func New(c Config) *Broker {
 	return &Broker{
 		config:  c,
 		id:      strconv.FormatUint(rand.Uint64(), 16),
+		number:  made.Add(1),
 		topics:  map[string]*topic{},
 		random:  rand.New(rand.NewPCG(c.Seed, 0)),
 		changed: make(chan struct{}),

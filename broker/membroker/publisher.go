@@ -100,5 +100,6 @@ func (p *publisher) Close(context.Context) error {
 	return nil
 }
 
-// Addresses implements broker.Addressed.
-func (p *publisher) Addresses() []string { return []string{fmt.Sprintf("memory %p", p.broker)} }
+// Addresses implements broker.Addressed. It names the broker by its number in the process. So a
+// program with a real database finds the same destination after a restart.
+func (p *publisher) Addresses() []string { return []string{fmt.Sprint("memory ", p.broker.number)} }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 )
@@ -9,7 +10,7 @@ import (
 type outboxCommands struct {
 	List    outboxListCommand    `cmd:"" help:"List messages of the outbox, oldest first."`
 	Show    outboxShowCommand    `cmd:"" help:"Show a message of the outbox with its errors and payload."`
-	Retry   outboxRetryCommand   `cmd:"" help:"Send messages of the outbox now, and reset their attempts."`
+	Retry   outboxRetryCommand   `cmd:"" help:"Send messages of the outbox now, and reset their attempts. Or confirm a new destination."`
 	Discard outboxDiscardCommand `cmd:"" help:"Delete unsent messages from the outbox."`
 	Restore outboxRestoreCommand `cmd:"" help:"Take discarded messages back into the outbox."`
 	Stats   outboxStatsCommand   `cmd:"" help:"Count the messages of the outbox, and its relays."`
@@ -116,7 +117,10 @@ func (c *outboxChooseFlags) change(p *program, plan func(*session, context.Conte
 	})
 }
 
-type outboxRetryCommand struct{ outboxChooseFlags }
+type outboxRetryCommand struct {
+	outboxChooseFlags
+	ConfirmMove *int64 `placeholder:"NUMBER" help:"Instead of retrying messages: give the outbox the destinations of the relay whose refusal has this number."`
+}
 
 // Help returns what --help prints below the summary.
 func (outboxRetryCommand) Help() string {
@@ -124,19 +128,34 @@ func (outboxRetryCommand) Help() string {
 
 ` + manyHelp + `
 
-` + outboxEachFields + `
+A relay is refused if it has other destinations than the outbox's earlier relays. If they have moved, or this database is a copy with a broker of its own, use --confirm-move with the number from the relay's error. All messages then go to the new destinations, and running relays with the old ones stop publishing. The way back needs the same step. Never use it for a second service: give that one its own tables.
+
+` + outboxEachFields + ` With --confirm-move: action, by, reason, refusal, refused_at, why, programs[]; with --dry-run also dry_run.
 
 Examples:
 
     yekbar outbox retry 4711 --reason 'the queue was bound'
     yekbar outbox retry --all --topic orders.accepted --by ada \
         --reason 'the broker takes larger messages now'
+    yekbar outbox retry --confirm-move 17 --reason 'the partner has a new URL'
 
 ` + exitStatuses
 }
 
-// Run retries the messages.
-func (c *outboxRetryCommand) Run(p *program) error { return c.change(p, (*session).PlanOutboxRetry) }
+// Run retries the messages, or confirms a move.
+func (c *outboxRetryCommand) Run(p *program) error {
+	if c.ConfirmMove == nil {
+		return c.change(p, (*session).PlanOutboxRetry)
+	}
+
+	choosesMessages := c.All || len(c.Position) > 0 || c.Topic+c.Key+c.Error != ""
+	if choosesMessages {
+		return &statusError{exitUsage, errors.New("--confirm-move is for the whole outbox: use it without positions, --all, --topic, --key and --error")}
+	}
+	return carryOut(p, &c.changeFlags, p.decision(c.DryRun, c.Yes), func(ctx context.Context, s *session) (*operate.Plan[operate.Move], error) {
+		return s.PlanOutboxMove(ctx, *c.ConfirmMove)
+	})
+}
 
 type outboxDiscardCommand struct{ outboxChooseFlags }
 

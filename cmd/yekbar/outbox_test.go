@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/records/destinations"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -294,4 +295,38 @@ func TestOutboxListsScheduledMessages(t *testing.T) {
 	if waiting := s.object(0, "outbox", "list", "--state", "waiting")["messages"].([]any); len(waiting) != 2 {
 		t.Errorf("the waiting messages are %v, want both", waiting)
 	}
+}
+
+func TestOutboxConfirmsAMove(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	first := destinations.Relay{Program: "shop", Routes: []destinations.Route{{To: destinations.Hash([]string{"old"})}}}
+	if _, err := destinations.Admit(t.Context(), s.store, nil, first); err != nil {
+		t.Fatal(err)
+	}
+	isAdmitted := func() bool {
+		d, err := destinations.Admit(t.Context(), s.store, nil, first)
+		return err == nil && d.Verdict == destinations.Admitted
+	}
+
+	server := httptest.NewServer(http.NotFoundHandler())
+	defer server.Close()
+	refused := s.want(2, "run yekbar outbox retry --confirm-move 2 --reason TEXT", "relay", "--to", server.URL+"/s3cr3t?format=cloudevents")
+	if log := s.want(0, "outbox-refusal", "audit", "--json"); strings.Contains(log.stdout, "s3cr3t") {
+		t.Errorf("the audit log has the path of the webhook: %s; the relay said: %s", log.stdout, refused.stderr)
+	}
+
+	confirm := []string{"outbox", "retry", "--reason", "a new partner", "--confirm-move"}
+	s.want(5, "no refused relay with the number 1", append(confirm, "1")...)
+	s.want(5, "no refused relay with the number -1", append(confirm[:4:4], "--confirm-move=-1")...)
+	s.want(2, "for the whole outbox", append(confirm, "2", "--all")...)
+	s.want(0, "would be admitted", append(confirm, "2", "--dry-run")...)
+	if dry := s.object(0, append(confirm, "2", "--dry-run")...); dry["dry_run"] != true || !isAdmitted() {
+		t.Errorf("the dry run printed %v; the first relay is still admitted: %v", dry, isAdmitted())
+	}
+
+	if done := s.object(0, append(confirm, "2")...); done["action"] != "outbox-move" || done["refusal"] != 2.0 || isAdmitted() {
+		t.Errorf("the command printed %v; the first relay is still admitted: %v", done, isAdmitted())
+	}
+	s.want(0, "a new partner", "audit")
 }

@@ -63,7 +63,7 @@ Examples:
 Exit status:
 
     0    stopped as asked; the database has recorded every sent message
-    2    wrong flags; nothing was sent
+    2    wrong flags, or the outbox has other destinations
     4    the database or a broker refused, or is down without --wait
     130  stopped as asked; the last messages may be sent a second time`
 }
@@ -126,6 +126,9 @@ func (c *relayCommand) Run(p *program) (err error) {
 		err = relay.Run(ctx)
 		stopShowing()
 		shown.Say("yekbar relay: %s", sent)
+		if errors.Is(err, outbox.ErrOtherDestination) {
+			return &statusError{exitUsage, err}
+		}
 		return err
 	})
 }

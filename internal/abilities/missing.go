@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/records/destinations"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/trail"
@@ -37,6 +38,7 @@ var lacks = map[reflect.Type]string{
 	reflect.TypeFor[yekbar.RestoreStore]():   "keeps no discarded messages",
 	reflect.TypeFor[recovery.CallStore]():    "can't mark calls",
 	reflect.TypeFor[recovery.RelayStore]():   "can't pause relays",
+	reflect.TypeFor[destinations.Store]():    "doesn't remember the destinations of its outbox",
 }
 
 // Eraser returns the store's Eraser, or yekbar.ErrUnsupported.

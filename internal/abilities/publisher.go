@@ -12,6 +12,15 @@ type PublisherSet struct {
 	KeepingOrder broker.KeepingOrder // only from the publisher itself
 	Addressed    broker.Addressed
 	Watchful     Watchful
+	Opening      Opening
+}
+
+// An Opening publisher may connect after the start. Until then it has no addresses.
+type Opening interface {
+	// Problem returns why it has not connected, or nil.
+	Problem() error
+	// Try connects, unless that is done.
+	Try(ctx context.Context) (broker.Publisher, error)
 }
 
 // A Watchful publisher compares its settings with what it finds on the broker. Kafka's does so
@@ -30,6 +39,7 @@ func OfPublisher(p broker.Publisher) (s PublisherSet) {
 
 	find(p, &s.Addressed)
 	find(p, &s.Watchful)
+	find(p, &s.Opening)
 	return s
 }
 

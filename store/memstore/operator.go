@@ -58,6 +58,29 @@ func (s *Store) Record(_ context.Context, e yekbar.AuditEntry) error {
 	return nil
 }
 
+// RecordAfter is for relays, which keep the destinations of the outbox in the audit log. It writes
+// e only if the newest entry with its consumer and message ID has the ID newest; 0: there is none.
+func (s *Store) RecordAfter(_ context.Context, e yekbar.AuditEntry, newest int64) (written bool, err error) {
+	if err := e.By.Validate(); err != nil {
+		return false, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	var found int64
+	for _, earlier := range s.audit {
+		if earlier.Consumer == e.Consumer && earlier.MessageID == e.MessageID {
+			found = earlier.ID
+		}
+	}
+	if found != newest {
+		return false, nil
+	}
+	e.Detail = bytes.Clone(e.Detail)
+	s.log(e)
+	return true, nil
+}
+
 // Replay implements yekbar.OperatorStore.
 func (s *Store) Replay(ctx context.Context, consumer, messageID string, payload []byte, by yekbar.Actor) error {
 	return s.replay(ctx, consumer, messageID, payload, by, false)

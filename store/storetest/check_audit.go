@@ -14,6 +14,7 @@ func auditChecks[Tx any]() []check[Tx] {
 		{name: "the audit log is listed newest first, in pages", run: auditPages[Tx], single: true},
 		{name: "a refused action is not in the audit log", run: auditFailed[Tx]},
 		{name: "Record adds an entry to the audit log", run: auditRecorded[Tx]},
+		{name: "of several entries after the same one, only one is written", run: recordAfter[Tx]},
 	}
 }
 

@@ -25,7 +25,7 @@ type twin struct {
 // that are named with it, and each check needs a wrong store that fails it.
 func TestTwins(t *testing.T) {
 	twins := slices.Concat(claimTwins, entityTwins, attemptTwins, boundaryTwins, sessionTwins, holdTwins, versionTwins, dueTwins, heldTwins, countTwins, clearTwins,
-		operatorTwins, byHandTwins, replayTwins, bulkTwins, eraseTwins, surveyTwins, retentionTwins, registryTwins, minuteTwins, rateTwins, renewalTwins, failureCountTwins, scheduleTwins, statementTwins, schemaTwins, outboxTwins, outboxQueueTwins, effectTwins, alarmTwins, trailTwins)
+		operatorTwins, byHandTwins, replayTwins, bulkTwins, eraseTwins, surveyTwins, retentionTwins, registryTwins, minuteTwins, rateTwins, renewalTwins, destinationTwins, failureCountTwins, scheduleTwins, statementTwins, schemaTwins, outboxTwins, outboxQueueTwins, effectTwins, alarmTwins, trailTwins)
 	proven := map[string]bool{}
 	for _, w := range twins {
 		for _, name := range w.caught {

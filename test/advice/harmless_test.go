@@ -16,7 +16,8 @@ import (
 
 // A false stop is a fault too. So each change of this table must start without a step, without a
 // warning and without a pause. A new check of the start adds the harmless changes that resemble its
-// mistake. Changes that need a real database are in test/databases/upkeep.
+// mistake. Changes that need a real database are in test/databases/upkeep, and those of a
+// relay's destinations in the package outbox.
 func TestHarmlessChangesNeedNoStep(t *testing.T) {
 	byOrder := yekbar.FromJSON("order").ID
 	withID := func(id yekbar.IDFunc) release { return release{config: yekbar.Config{ID: id}, source: withoutHistory} }

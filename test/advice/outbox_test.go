@@ -2,14 +2,18 @@ package advice
 
 import (
 	"context"
+	"regexp"
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/push"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -44,7 +48,8 @@ func TestAdviceAboutTheOutbox(t *testing.T) {
 			in:   checks,
 			cause: func(s *site) {
 				addInvoice(s)
-				s.deploy(relayTo(membroker.New(membroker.Config{Topics: []string{"bills"}}), outbox.RelayConfig{MaxAttempts: 1}))
+				refusing := &push.Publisher{Send: func(context.Context, *yekbar.Message, map[string]string) error { return broker.ErrUnroutable }}
+				s.deploy(release{more: func(p *pod) { p.app.Outbox(refusing, outbox.Config{}, outbox.RelayConfig{MaxAttempts: 1}) }})
 				runRelay(s)
 			},
 			ways: ways{
@@ -72,10 +77,29 @@ func TestAdviceAboutTheOutbox(t *testing.T) {
 		},
 		{
 			name:  "two relays with two brokers",
-			says:  "relays of this outbox have different addresses for one topic",
-			in:    lasting,
+			says:  "which sends its messages to another destination",
+			in:    refusal,
 			cause: func(s *site) { both(relayTo(s.invoices, usual), relayTo(otherBroker(), usual))(s) },
 			ways:  ways{"the same URL": steps(mendSecond, addInvoice, wantInvoices(1))},
+		},
+		{
+			name:  "the destination has moved",
+			says:  "its messages shall now go to this relay's destinations",
+			in:    refusal,
+			cause: steps(deploying(relayTo(otherBroker(), usual)), (*site).stopAll, addInvoice, runRelay),
+			ways:  ways{"confirm it": steps(confirmMove, runRelay, wantInvoices(1))},
+		},
+		{
+			name: "a relay runs on after a move",
+			says: "the outbox has other destinations now",
+			in:   checks,
+			cause: func(s *site) {
+				both(relayTo(otherBroker(), usual), relayTo(s.invoices, usual))(s)
+				s.see(refusal, "--confirm-move")
+				confirmMove(s)
+				s.pass(time.Minute)
+			},
+			ways: ways{"finish the rollout": steps(runRelay, addInvoice, wantInvoices(1))},
 		},
 		{
 			name: "Listen behind a pooler",
@@ -183,6 +207,12 @@ func TestAdviceAboutTheOutbox(t *testing.T) {
 
 func relayTo(b *membroker.Broker, c outbox.RelayConfig) release {
 	return release{more: func(p *pod) { p.app.Outbox(b.Publisher(), outbox.Config{}, c) }}
+}
+
+func confirmMove(s *site) {
+	number := regexp.MustCompile(`--confirm-move (\d+)`).FindStringSubmatch(s.message)[1]
+	plan, err := s.told("yekbar outbox retry --confirm-move "+number+" --reason TEXT").PlanOutboxMove(s.Context(), must.Get(strconv.ParseInt(number, 10, 64)))
+	apply(s, plan, err)
 }
 
 // invoicing returns a release that sends an invoice for each message of another shop.

@@ -17,7 +17,7 @@ var rowOf = map[string]string{
 	"attempts":           "the count of failures and crashes of an unfinished message",
 	"consumers":          "a consumer, with its subscription, its pause, and how far its claims are pruned",
 	"positions":          "how far a consumer has acknowledged one partition, for a rewind after a restore",
-	"audit_log":          "a repair by a person, or an alarm of a worker",
+	"audit_log":          "a repair by a person, an alarm of a worker, or the destinations of the outbox",
 	"outbox_messages":    "a message in the outbox",
 	"outbox_keys":        "an ordering key whose outbox messages wait behind a failed one",
 	"outbox_lanes":       "a share of the outbox, with the relay that publishes it",

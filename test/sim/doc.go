@@ -21,6 +21,7 @@
 //	hanging.go    a function of the configuration that hangs
 //	tenants.go    messages that belong to another shard
 //	outbox.go     the relay's table and destination
+//	destinations.go  another service with the same outbox, which must be refused
 //	effects.go    the payment provider
 //	reuse.go      handlers that try the ID of another message
 //	links.go      the links of rows and effects to their causes

@@ -24,7 +24,7 @@ const (
 	undeclared = "undeclared" // the name of the orders' consumer after a rename without FormerNames
 )
 
-// deployMistake starts a wrong release.
+// deployMistake starts a wrong release, and then another service with the same outbox.
 func (w *world) deployMistake() {
 	var p *process
 	w.locked(func() {
@@ -42,6 +42,9 @@ func (w *world) deployMistake() {
 	})
 	if p != nil {
 		p.runChecks()
+	}
+	if w.on["mistakes"] && w.on["outbox"] {
+		w.startOtherService()
 	}
 }
 

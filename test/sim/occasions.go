@@ -58,6 +58,7 @@ var occasions = map[string]uint64{
 	"marked: a lost call, for a person":           1000,
 	"refused: a second consumer":                  200,
 	"refused: a start before the recovery":        1000,
+	"refused: another service":                    200,
 	"refused: a survivor":                         200,
 	"refused: a switched scope":                   200,
 	"refused: an edited ID":                       1000,

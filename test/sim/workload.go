@@ -305,7 +305,13 @@ func (p *process) change(ctx context.Context, tx any, it *item, corrected bool) 
 	if it.inLedger() {
 		return p.ledger.db.insert(ctx, tx, it.name)
 	}
-	err := p.addRows(ctx, tx, rows, bySQL)
+
+	// The row comes first, because Add may fail before it uses the transaction. A batch could
+	// then commit without this item, and the checks would count it as applied.
+	err := p.db.insert(ctx, tx, it.name)
+	if err == nil {
+		err = p.addRows(ctx, tx, rows, bySQL)
+	}
 	if err == nil && e != nil {
 		err = p.charges.Plan(ctx, tx, &yekbar.Message{ID: e.id, OrderingKey: e.key, Payload: []byte(e.name)})
 	}
@@ -315,10 +321,7 @@ func (p *process) change(ctx context.Context, tx any, it *item, corrected bool) 
 	if err == nil && p.on["reuse"] && e != nil {
 		err = p.reuseEffectID(ctx, tx, e)
 	}
-	if err != nil {
-		return err
-	}
-	return p.db.insert(ctx, tx, it.name)
+	return err
 }
 
 // addRows adds rows to the outbox, as a trigger does or as Go does.

@@ -24,6 +24,9 @@ const (
 	OutboxRetry   = "outbox-retry"   // a row of the outbox is tried at once
 	OutboxDiscard = "outbox-discard" // a row of the outbox is given up
 	OutboxRestore = "outbox-restore" // a discarded row is added again
+	OutboxRoutes  = "outbox-routes"  // a relay has noted where the outbox's messages go
+	OutboxRefusal = "outbox-refusal" // a relay with other destinations is refused
+	OutboxMove    = "outbox-move"    // a person gives the outbox the destinations of a refused relay
 
 	Pause    = "pause"     // a consumer is paused
 	Resume   = "resume"    // a consumer's pause ends
@@ -90,6 +93,9 @@ var table = []Action{
 	{Name: OutboxRetry},
 	{Name: OutboxDiscard, Content: OutboxCopy},
 	{Name: OutboxRestore},
+	{Name: OutboxRoutes},
+	{Name: OutboxRefusal},
+	{Name: OutboxMove},
 
 	{Name: Pause},
 	{Name: Resume},

@@ -31,8 +31,9 @@ const (
 type Setup struct {
 	// Shared are the settings that must be equal, by name.
 	Shared map[string]string `json:"shared,omitempty"`
-	// Name and Routes are those of a relay. Its last route is for all other topics.
-	Name   string  `json:"name,omitempty"`
+	// Name is that of a relay.
+	Name string `json:"name,omitempty"`
+	// Routes are written only by relays of release 62827012. The last is for all other topics.
 	Routes []Route `json:"routes,omitempty"`
 	// SlowTenants is for operators. Peers don't compare it.
 	SlowTenants Tenants `json:"slow_tenants,omitzero"`
@@ -60,7 +61,6 @@ type Route struct {
 // A Peer is what Config.Compare knows of an owner. The Setup of an earlier release is empty.
 type Peer struct {
 	Setup
-	Topics  []string
 	Stopped bool // it has ended since the last review
 }
 
@@ -143,8 +143,8 @@ func (w *Writer) conflicts(row yekbar.WorkerMinute) (found []yekbar.Warning) {
 	if row.Kind != w.totals.own.Kind {
 		return w.compareRetentions(row)
 	}
-	own := Peer{Setup: w.totals.last.Setup, Topics: w.topics.all()}
-	other := Peer{Topics: row.Topics, Stopped: row.State == Stopped}
+	own := Peer{Setup: w.totals.last.Setup}
+	other := Peer{Stopped: row.State == Stopped}
 	_ = json.Unmarshal([]byte(row.Setup), &other.Setup) // without it, there is less to compare
 	if w.reviews.compare != nil {
 		found = w.reviews.compare(own, other)

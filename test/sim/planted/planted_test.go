@@ -36,6 +36,8 @@ var plantedBugs = []plantedBug{
 	{"a freeze is reported as lost lanes", "false warning", "outbox/relay_lease.go", " || l.health.standstill().Recovering() {", " {"},
 	{"free lanes wait for the next renewal", "free lane", "outbox/relay_lease.go", "if w.FreeLanes {", "if false {"},
 	{"a relay stays unhealthy after an outage", "relay's health", "outbox/relay_health.go", "\tl.health.end(t)\n", ""},
+	{"a relay with another destination is admitted", "destination", "internal/records/destinations/compare.go", "return len(c.elsewhere) > 0 ||", "return false &&"},
+	{"a relay needs all recorded addresses", "ended", "internal/records/destinations/compare.go", "return slices.Contains(b.To, hash) })", "return slices.Contains(b.To, hash) }) && len(a.To) == len(b.To)"},
 	{"a failed row doesn't hold its key", "order: r", "outbox/relay_results.go", "Hold: e.sequence != nil}", "Hold: false}"},
 	{"Hold overwrites an applied message", "twice|repeat", "store/memstore/hold.go", "state := s.claims[k].state", "state := s.claims[k].state; if state == yekbar.StateApplied { s.hold(k, h); held = true; return nil }"},
 	{"an ignored message keeps its claim", "dead", "ignored.go", "if ignoredByConfig {\n\t\treturn true", "if ignoredByConfig {\n\t\treturn false"},

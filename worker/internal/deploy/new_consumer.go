@@ -3,16 +3,15 @@ package deploy
 import (
 	"context"
 	"fmt"
-	"runtime/debug"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/parts/siblings"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/records/survey"
+	"github.com/yekbar-go/yekbar/internal/run/program"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/worker/internal/blame"
 	"github.com/yekbar-go/yekbar/worker/internal/health"
@@ -171,7 +170,7 @@ func streamsOf(subscription string) (broker string, streams []string) {
 // isOfThisProgram reports whether a consumer last ran in a build of this program.
 func (c *Checks) isOfThisProgram(ctx context.Context, other yekbar.ConsumerStatus) (bool, error) {
 	if stored := c.Remembered.All[other.Name].Program; stored != "" {
-		return stored == program(), nil
+		return stored == program.Main(), nil
 	}
 
 	// The program is unknown, as with a worker of 62827012. If such a worker runs, it most likely
@@ -179,17 +178,6 @@ func (c *Checks) isOfThisProgram(ctx context.Context, other yekbar.ConsumerStatu
 	signs, err := c.readSignsOfLife(ctx)
 	return signs.livenessOf(other) < seenLately, err
 }
-
-// program returns the main package of this build, or "" if that doesn't tell programs apart.
-var program = sync.OnceValue(func() string {
-	const fromFiles = "command-line-arguments" // the path of every program after go build main.go
-
-	build, ok := debug.ReadBuildInfo()
-	if !ok || build.Path == fromFiles {
-		return ""
-	}
-	return build.Path
-})
 
 func (c *Checks) renameRefusal(former yekbar.ConsumerStatus) error {
 	ownSubscription := ""

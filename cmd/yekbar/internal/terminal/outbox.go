@@ -77,6 +77,14 @@ func (p *Printer) outboxStats(s operate.OutboxStats) {
 	p.outboxAdvice(s)
 }
 
+func (p *Printer) outboxMove(m operate.Move) {
+	if m.DryRun {
+		p.Say("the relay that was first refused at %s would be admitted; the reason was: %s", words.Time(m.RefusedAt.Time), words.Safe(m.Why))
+		return
+	}
+	p.Say("The move is confirmed. Start the refused relay again. Running relays with other destinations stop publishing at their next lease.")
+}
+
 // outboxLine prints the outbox's line of the status.
 func (p *Printer) outboxLine(s operate.OutboxStats) {
 	waiting := words.Count(s.Waiting, s.MoreWaiting) + " waiting"

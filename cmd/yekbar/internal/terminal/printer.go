@@ -81,6 +81,8 @@ func (p *Printer) Print(result any, err error) error {
 		p.outboxList(r)
 	case operate.OutboxStats:
 		p.outboxStats(r)
+	case operate.Move:
+		p.outboxMove(r)
 	case operate.Change:
 		p.warn(r.Warnings...)
 		p.Say("%s: %s", words.ShellQuote(cmp.Or(r.MessageID, r.Consumer, "everything")), r.Outcome)
