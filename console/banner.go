@@ -22,8 +22,8 @@ var bannerParameters = []string{"done", "changed", "skipped", "moved"}
 
 // agreeingActions has the actions that can lead to each state of a message, without a setback.
 var agreeingActions = map[string][]string{
-	lookup.StepParked:    {audit.Replay, audit.Again, audit.Done, audit.Due, audit.Restore},
-	lookup.StepApplied:   {audit.Replay, audit.Again, audit.Done, audit.Due},
+	lookup.StepParked:    {audit.Replay, audit.Correct, audit.Again, audit.Done, audit.Due, audit.Restore},
+	lookup.StepApplied:   {audit.Replay, audit.Correct, audit.Again, audit.Done, audit.Due},
 	lookup.StepDead:      {audit.Restore},
 	lookup.StepUnknown:   {audit.Restore},
 	lookup.StepDiscarded: {audit.Discard, audit.OutboxDiscard},
@@ -40,7 +40,12 @@ func (v *visit) showResult(r operate.Changes) error {
 			marks = append(marks, markOf(m.ID))
 		}
 	}
-	return v.redirect(v.here("done", r.Action, "changed", len(r.Done), "skipped", len(r.Skipped), "moved", strings.Join(marks, "-")))
+
+	action := r.Action
+	if len(r.Done) > 0 && r.Done[0].Corrected {
+		action = audit.Correct
+	}
+	return v.redirect(v.here("done", action, "changed", len(r.Done), "skipped", len(r.Skipped), "moved", strings.Join(marks, "-")))
 }
 
 // mostMarks is how many of the changed messages an address names.
@@ -75,6 +80,8 @@ func (v *visit) banner() template.HTML {
 	switch {
 	case !slices.Contains(v.agrees, action):
 		return ""
+	case action == audit.Pause && skipped > 0:
+		return v.t("It was paused already.")
 	case action == audit.Pause:
 		return v.t("Paused. Within seconds its workers start no more messages.")
 	case action == audit.Resume:
@@ -83,7 +90,11 @@ func (v *visit) banner() template.HTML {
 		return v.t("No message was left to change.")
 	}
 
-	text := v.t("{1}: {0} message.|{1}: {0} messages.", changed, v.actionName(action))
+	name := v.actionName(action)
+	if action == audit.Correct {
+		name = v.s("Corrected and replayed")
+	}
+	text := v.t("{1}: {0} message.|{1}: {0} messages.", changed, name)
 	if skipped > 0 {
 		text += " " + v.t("{0} had been changed in the meantime, and was left alone.|{0} had been changed in the meantime, and were left alone.", skipped)
 	}

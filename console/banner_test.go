@@ -108,3 +108,17 @@ func TestTheFormOfAnOutgoingMessageHasAVersion(t *testing.T) {
 		t.Errorf("the versions are %q and %q, or the page has no notice for a change", before, after)
 	}
 }
+
+func TestASecondPauseKeepsTheFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, Config{})
+		l.park("a", "not yet")
+		firstTab, secondTab := l.get("consumer?name=inventory"), l.get("consumer?name=inventory")
+		firstTab.submit("pause", "reason", "a migration")
+
+		later(time.Minute)
+		l.user = operator
+		secondTab.submit("pause", "reason", "to be safe").says("It was paused already", "Paused by admin: “a migration” 00:00:00").lacks("to be safe")
+		l.wantAudit("admin pause", "operator pause")
+	})
+}

@@ -182,7 +182,7 @@ func TestACorrectionKeepsThePersonsText(t *testing.T) {
 		t.Fatalf("the form has %q", got)
 	}
 	refused := shown.submit("correct", "payload", `{"units": 2,}`).want(http.StatusBadRequest, "a comma before", `{"units": 2,}`)
-	refused.submit("correct", "payload", "{\r\n\"units\": 12345678901234567890}").says("Replayed: 1 message")
+	refused.submit("correct", "payload", "{\r\n\"units\": 12345678901234567890}").says("Corrected and replayed: 1 message")
 	if got := string(l.held(yekbar.StateParked)[0].Message.Payload); got != "{\n\"units\": 12345678901234567890}" {
 		t.Errorf("the payload is %q", got)
 	}
@@ -209,7 +209,7 @@ func TestAFileReplacesAPayloadThatIsNotText(t *testing.T) {
 	}
 	upload(nil).want(http.StatusBadRequest, "The new payload is empty")
 	upload(make([]byte, mostFormSize)).want(http.StatusRequestEntityTooLarge, "at most 4 MB")
-	upload([]byte{8, '\r', '\n', 0xfe}).says("Replayed")
+	upload([]byte{8, '\r', '\n', 0xfe}).says("Corrected and replayed")
 	if got := l.held(yekbar.StateParked)[0].Message.Payload; !bytes.Equal(got, []byte{8, '\r', '\n', 0xfe}) {
 		t.Errorf("the payload is %q", got)
 	}

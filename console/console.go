@@ -32,8 +32,9 @@ import (
 //  4. The route reads the database through reads.go. There, viewers share results, and take turns
 //     with two connections.
 //  5. The route fills a struct, and render.go executes a file of templates/ with it. markup.go
-//     and chart.go make pieces of HTML, and language.go translates with persian.txt. fault.go
-//     writes errors, whose texts not every user may see.
+//     and chart.go make pieces of HTML, and language.go translates with persian.txt. phrases.go
+//     translates the sentences of other packages. fault.go writes errors,
+//     whose texts not every user may see.
 //  6. If the route returns an error, refusal.go makes a page of it.
 //
 // A form that changes something goes to change.go. That file checks the user's rights, gets a plan
@@ -47,6 +48,7 @@ import (
 //	failures.go, cause_name.go         dead, parked and discarded messages, by cause
 //	replay.go                          the progress of a replay
 //	message.go, story.go, payload.go   one message
+//	correction.go                      its corrected payloads
 //	lists.go                           effects, outbox and audit log
 //	checks.go, checks_run.go           the checks
 //

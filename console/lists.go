@@ -108,6 +108,7 @@ func (v *visit) outbox() error {
 // actions names the actions of the audit log.
 var actions = map[string]string{
 	audit.Replay:          tr("Replayed"),
+	audit.Correct:         tr("Payload corrected"),
 	audit.Stop:            tr("Replay stopped"),
 	audit.Due:             tr("Made due"),
 	audit.Discard:         tr("Discarded"),

@@ -20,7 +20,7 @@ func TestNoEnglishIsLeftInPersian(t *testing.T) {
 		Problems: []string{"the broker is unavailable (network timeout)", "handlers are stuck"},
 		Warnings: []yekbar.Warning{{Text: "old idempotency keys can't be deleted", Mend: "give each relay its own name, or none"}},
 	}}))
-	l.serve(l.store, Config{})
+	l.serve(l.store, Config{TraceURL: "https://traces.example/{id}"})
 	forms := l.everyForm()
 
 	english := l.handler

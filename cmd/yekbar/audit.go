@@ -17,9 +17,9 @@ type auditCommand struct {
 
 // Help returns what --help prints below the summary.
 func (auditCommand) Help() string {
-	return `Lists who changed something by hand, when and why, newest first. An entry's detail has the payload that a replay replaced, or the message that was discarded; --json prints it. yekbar dead restore takes discarded messages back. An action that erases a message's errors keeps them in its entry; --id prints the last one. The action show means that a person has looked at a message's values in the console.
+	return `Lists who changed something by hand, when and why, newest first. A corrected payload makes two entries: the detail of correct is the new payload, and the detail of the replay that follows is the old one. The detail of a discard is the message. --json prints details. yekbar dead restore takes discarded messages back. An action that erases a message's errors keeps them in its entry; --id prints the last one. The action show means that a person has looked at a message's values in the console.
 
-JSON: entries[]: id, at, by, reason, action (replay, stop, show, due, discard, restore, forget, done, again, restored, pause, resume, confirm, loss, confirm-loss, confirm-removal, alarm, nothing-restored, rewind, prune, import, outdated, reset, reset-tables, erase, expire, outbox-retry, outbox-discard, outbox-restore, outbox-routes, outbox-refusal, outbox-move), consumer, message_id, detail{text or base64}; if they are set also batch, held_as, held_at, errors[] and error_stamps[]; next_after if there are more entries.
+JSON: entries[]: id, at, by, reason, action (replay, correct, stop, show, due, discard, restore, forget, done, again, restored, pause, resume, confirm, loss, confirm-loss, confirm-removal, alarm, nothing-restored, rewind, prune, import, outdated, reset, reset-tables, erase, expire, outbox-retry, outbox-discard, outbox-restore, outbox-routes, outbox-refusal, outbox-move), consumer, message_id, detail{text or base64}; if they are set also batch, held_as, held_at, errors[] and error_stamps[]; next_after if there are more entries.
 
 Examples:
 

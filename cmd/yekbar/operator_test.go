@@ -205,9 +205,18 @@ func TestOperatorsChangeCommands(t *testing.T) {
 			t.Errorf("an entry by %v because of %v", e["by"], e["reason"])
 		}
 	}
-	if got := strings.Join(actions, " "); got != "prune confirm forget discard restore discard due replay resume pause pause" {
+	if got := strings.Join(actions, " "); got != "prune confirm forget discard restore discard due replay correct resume pause pause" {
 		t.Errorf("the audit log has %s", got)
 	}
+}
+
+func TestASecondPauseKeepsTheFirst(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.want(0, "paused", "pause", "inventory", "--by", "ada", "--reason", "a migration")
+	s.want(0, "the first pause keeps its reason", "pause", "inventory", "--by", "bob", "--reason", "to be safe")
+	s.want(0, "PAUSED by ada", "status")
+	s.want(0, "bob: to be safe", "audit")
 }
 
 func TestReplayOfAll(t *testing.T) {

@@ -101,7 +101,11 @@ func (s *Store) replay(ctx context.Context, consumer, messageID string, payload 
 			return err
 		}
 		if payload != nil {
-			e.Detail, h.Message.Payload = h.Message.Payload, slices.Clone(payload)
+			heldcopy.Remember(e, &h)
+			if correction := heldcopy.Correction(e, h.Message.Payload, payload); correction != nil {
+				s.log(*correction)
+			}
+			h.Message.Payload = slices.Clone(payload)
 			s.held[k] = h
 		}
 		s.tryAgain(k, e, s.now())

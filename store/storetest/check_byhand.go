@@ -61,7 +61,7 @@ func replaysUndecoded[Tx any](e *env[Tx]) {
 	if h := e.one("m-1"); h.State != yekbar.StateParked || string(h.Message.Payload) != "new" {
 		e.Errorf("after Replay with the payload \"new\" the message is in state %s with the payload %q, want state %s and the new payload", h.State, h.Message.Payload, yekbar.StateParked)
 	}
-	e.wantActions("replay m-1")
+	e.wantActions("correct m-1", "replay m-1")
 }
 
 func restores[Tx any](e *env[Tx]) {

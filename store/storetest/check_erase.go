@@ -94,14 +94,15 @@ func eraseSettled[Tx any](e *env[Tx]) {
 	e.bury("corrected")
 	e.done("Replay", func() error { return s.Replay(e.ctx, suite, "corrected", []byte("new"), someone) })
 	e.applyParked("corrected", "k")
-	if got := fmt.Sprint(get(e, "Keyless", func() (map[string]int, error) { return e.eraser().Keyless(e.ctx) })); got != "map[attempts:0 audit_log:1 results:2]" {
-		e.Errorf("Keyless returned %s, want one entry and two results", got)
+	if got := fmt.Sprint(get(e, "Keyless", func() (map[string]int, error) { return e.eraser().Keyless(e.ctx) })); got != "map[attempts:0 audit_log:2 results:2]" {
+		e.Errorf("Keyless returned %s, want two entries and two results", got)
 	}
 
 	e.erase(erasure.Trace{Place: erasure.InConsumer, Consumer: suite, MessageID: "answered"}, false)
-	for _, id := range []string{"discarded", "forgotten", "corrected"} {
+	for _, id := range []string{"discarded", "forgotten"} {
 		e.erase(e.traces(erasure.Query{ID: id}, 1)[0], false)
 	}
+	e.erase(e.traces(erasure.Query{ID: "corrected"}, 2)[0], false) // each payload has its entry
 	e.wantContent("other")
 	e.wantGone("discarded")
 	e.wantGone("forgotten")

@@ -9,6 +9,7 @@ import "slices"
 // The values of yekbar.AuditEntry.Action. They are stored, so they never change.
 const (
 	Replay   = "replay"   // a dead message is tried again
+	Correct  = "correct"  // a dead message gets another payload; the entry of its replay follows
 	Again    = "again"    // an effect's call is repeated
 	Restore  = "restore"  // a discarded message is held again
 	Stop     = "stop"     // a message of a bulk replay is dead again, untried
@@ -68,7 +69,7 @@ type Content int
 // The kinds of content. The package heldcopy writes the copies.
 const (
 	None       Content = iota
-	Parts              // errors, a replaced payload, an answer, or an entity's name
+	Parts              // errors, a payload of a correction, an answer, or an entity's name
 	Copy               // a held message, for Restore; an entry without its copy was erased or has expired
 	CopyIfHeld         // like Copy, but Restore skips an entry without a copy: the message may not have been held
 	OutboxCopy         // a row of the outbox, for OutboxRestore
@@ -77,6 +78,7 @@ const (
 // SQL statements list actions in this order.
 var table = []Action{
 	{Name: Replay, Content: Parts, EndsReplay: true},
+	{Name: Correct, Content: Parts},
 	{Name: Again, Content: Parts, EndsReplay: true},
 	{Name: Restore, BringsBack: true},
 	{Name: Stop, EndsReplay: true, BringsBack: true},

@@ -298,7 +298,7 @@ func timeline(history []yekbar.AuditEntry, present []Event) (events []Event) {
 		} else if len(e.Errors) > 0 {
 			addFailures(failures(e.Errors, Event{At: e.HeldAt, Kind: "failed", Attempts: e.Attempts}))
 		}
-		events = append(events, Event{At: e.At, Kind: e.Action, By: e.By.Name, Reason: e.By.Reason, Batch: e.Batch})
+		events = append(events, Event{At: e.At, Kind: e.Action, By: e.By.Name, Reason: e.By.Reason, Batch: e.Batch, LoggedAs: e.Consumer})
 	}
 
 	if len(present) > 0 {

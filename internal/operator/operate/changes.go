@@ -20,6 +20,7 @@ type Chosen struct {
 	LastError string
 	Notes     []string // what the person should know about this change
 	Warning   bool     // the notes name a danger
+	Corrected bool     // its replay changes its payload
 
 	version yekbar.Version // in which it was read
 	undoID  string         // the ID by which it is restored

@@ -15,7 +15,7 @@ var (
 )
 
 // commonNames are written in Latin letters in every language.
-const commonNames = "Yekbar English UTC JSON HTTP SMTP TLS CloudEvents idempotency key store Config"
+const commonNames = "Yekbar English UTC JSON HTTP SMTP TLS CloudEvents idempotency key"
 
 // Latin returns the words in Latin letters that a person sees or hears on a page. It leaves out
 // code, payloads, words with digits, and the words of data.

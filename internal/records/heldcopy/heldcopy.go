@@ -57,6 +57,22 @@ func Remember(e *yekbar.AuditEntry, h *yekbar.HeldMessage) {
 	}
 }
 
+// Correction keeps the old payload in the entry of a replay. It returns the entry with the new
+// payload, which the store writes just before. If the payloads are equal, it returns nil.
+//
+// Both entries have the errors and the reason of the message, because erasing finds a conflict by them.
+func Correction(replay *yekbar.AuditEntry, old, corrected []byte) *yekbar.AuditEntry {
+	if bytes.Equal(old, corrected) {
+		return nil
+	}
+
+	correction := *replay
+	correction.Action = audit.Correct
+	correction.Detail = bytes.Clone(corrected)
+	replay.Detail = old
+	return &correction
+}
+
 // Keep is Remember, and also makes e.Detail a copy of h. It fails if erasing would miss that copy.
 func Keep(e *yekbar.AuditEntry, h *yekbar.HeldMessage) (err error) {
 	if !audit.Of(e.Action).KeepsCopy() {

@@ -1,11 +1,13 @@
 package terminal
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/catalog/reasons"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/records/refuse"
@@ -114,6 +116,12 @@ func (p *Printer) cause(c *operate.Cause) {
 	}
 }
 
+// detailNames say what the detail of an action is.
+var detailNames = map[string]string{
+	audit.Correct: "the corrected payload",
+	audit.Replay:  "the payload before it was corrected",
+}
+
 func (p *Printer) auditLog(l operate.AuditLog) {
 	if len(l.Entries) == 0 && l.Filter.MessageID+l.Filter.Batch != "" {
 		p.Say("the audit log has no such entries")
@@ -137,7 +145,7 @@ func (p *Printer) auditLog(l operate.AuditLog) {
 			p.lastError(e.LastError)
 		}
 		if n := len(e.Detail); n > 0 {
-			p.Say("    detail: %s; --json prints it", words.Plural(n, "byte", "bytes"))
+			p.Say("    %s: %s; --json prints it", cmp.Or(detailNames[e.Action], "detail"), words.Plural(n, "byte", "bytes"))
 		}
 	}
 	if l.Next > 0 {
