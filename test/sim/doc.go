@@ -33,6 +33,7 @@
 //	takeover.go   a subscription that another program has consumed before
 //	restore.go    a database that goes back to a backup; a broker that is rewound
 //	alarm.go      workers that find the restore; alarm_pauses.go has people who pause and resume then
+//	dump.go       a restored database that shows that it is a copy
 //	recover.go    a person who runs yekbar recover
 //	pause.go      people who pause one consumer, or everything
 //	command.go    commands, which fail and are repeated

@@ -17,6 +17,7 @@ var occasions = map[string]uint64{
 	"a handler that writes back has a conflict":   200,
 	"a client repeats a lost request":             200,
 	"a foreign tenant is refused":                 200,
+	"a process starts on a dump":                  200,
 	"a process stood still":                       200,
 	"a process stops in a partition":              200,
 	"a relay stands aside":                        200,

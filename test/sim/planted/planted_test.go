@@ -95,6 +95,8 @@ var plantedBugs = []plantedBug{
 	{"equal bytes make one dead letter", "early ack", "worker/hold_by_content.go", "cmp.Or(serial, firstSerial), addressOf(m), raw", `"", "", raw`},
 	{"a message without a type is claimed without a change", "early ack|version", "ignored.go", "typeless && (leftAlone || ignores(err))", "typeless && ignores(err)"},
 	{"a fallback without a change raises a version", "version|false warning", "ignored.go", "if it.leftAlone && !didWork {", "if false {"},
+	{"an effect calls in a loaded dump", "copy", "worker/effect.go", "WatchForCopy(w.can.Copies)", "WatchForCopy(nil)"},
+	{"a relay publishes in a loaded dump", "copy", "outbox/relay_loop.go", "Store: r.can.Copies", "Store: nil"},
 	{"a restored database is not noticed", "refusal", "worker/internal/restore/at_start.go", "|| maps.Equal(saved, current) {", "|| maps.Equal(saved, current) || true {"},
 	{"a message that is too large to be stored is acknowledged", "early ack", "worker/too_large.go", "return jobResult{decision: d, finding: breaker.Answered}", "return jobResult{decision: acknowledge, finding: breaker.Answered}"},
 	{"a message near the broker's delivery limit runs before it is stored", "limit", "worker/attempt_admit.go", `if j.nearLimit.Load() && j.id() != "" {`, "if false {"},
