@@ -115,6 +115,7 @@ var plantedBugs = []plantedBug{
 	{"a handler's conflict is taken for that of its message", "dead", "worker/internal/blame/blame.go", "mark.HasOwn[*yekbar.ConflictError](err)", "errors.As(err, new(*yekbar.ConflictError))"},
 	{"a webhook waits until its sender gives up", "webhook", "worker/overdue.go", "if !w.mayWait(j, 0) {", "if false {"},
 	{"a webhook ends with its lease", "lost", "worker/overdue.go", "return jobResult{decision: retryHere(lockedBackoff.Pause(j.timesLocked)), locked: true}", "return jobResult{decision: giveBack(0)}"},
+	{"a webhook is stored with its token", "webhook", "worker/hold.go", "*w.consumer.WithoutCredentials(j.message)", "*j.message"},
 	{"webhooks are refused in a pause", "webhook|lost", "worker/worker.go", "KeepReceiving(w.parksOverdue())", "KeepReceiving(false)"},
 
 	{"the last attempt is announced too early", "last", "worker/last_attempt.go", "number >= w.config.MaxAttempts", "number+1 >= w.config.MaxAttempts"},
