@@ -139,6 +139,9 @@ var actions = map[string]string{
 	audit.OutboxRetry:     tr("Retried in the outbox"),
 	audit.OutboxDiscard:   tr("Discarded from the outbox"),
 	audit.OutboxRestore:   tr("Restored to the outbox"),
+	audit.OutboxRoutes:    tr("Destinations noted"),
+	audit.OutboxRefusal:   tr("Relay refused"),
+	audit.OutboxMove:      tr("New destinations confirmed"),
 }
 
 func (v *visit) actionName(action string) string {
