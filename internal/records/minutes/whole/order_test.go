@@ -85,8 +85,8 @@ func TestTheDefaultsAgreeWithThoseOfTheRelease(t *testing.T) {
 		"a worker with GoOn": {aWorker(worker.Config{DeadKeys: worker.GoOn}), map[string]string{"Order": "unordered", "HoldKey": "off"}},
 		"a single process":   {single, map[string]string{"Order": "by key", "HoldKey": "off"}},
 		"an effect":          {anEffect(0), map[string]string{"Order": "by key", "HoldKey": "off"}},
-		"a relay":            {aRelay("", at{"a"}), map[string]string{"HoldDead": "false"}},
-		"a relay that held":  {aRelay("", at{"a"}), map[string]string{"HoldDead": "true"}},
+		"a relay":            {aRelay(""), map[string]string{"HoldDead": "false"}},
+		"a relay that held":  {aRelay(""), map[string]string{"HoldDead": "true"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inLab(t, func(l *lab) {
