@@ -16,7 +16,8 @@ import (
 
 // A false stop is a fault too. So each change of this table must start without a step, without a
 // warning and without a pause. A new check of the start adds the harmless changes that resemble its
-// mistake. Changes that need a real database are in test/databases/upkeep, and those of a
+// mistake. Those of a relay are in outbox/relay_admission_test.go. Those that need a real server, such
+// as a promoted standby or a new password, are in test/databases/upkeep and test/databases/secrets. and those of a
 // relay's destinations in the package outbox.
 func TestHarmlessChangesNeedNoStep(t *testing.T) {
 	byOrder := yekbar.FromJSON("order").ID

@@ -24,12 +24,12 @@ func (r Reader) ClaimedInSubscription(ctx context.Context, subscription, id stri
 	candidates := slices.DeleteFunc(all, func(c yekbar.ConsumerStatus) bool {
 		return c.Subscription != "" && c.Subscription != subscription
 	})
-	return r.ClaimedByOther(ctx, candidates, id)
+	return r.claimedByOther(ctx, candidates, id)
 }
 
-// ClaimedByOther returns the first candidate that has a claim with this key, or "". It skips the
+// claimedByOther returns the first candidate that has a claim with this key, or "". It skips the
 // Reader's own consumer.
-func (r Reader) ClaimedByOther(ctx context.Context, candidates []yekbar.ConsumerStatus, id string) (string, error) {
+func (r Reader) claimedByOther(ctx context.Context, candidates []yekbar.ConsumerStatus, id string) (string, error) {
 	var keys []trail.ClaimKey
 	for _, c := range candidates {
 		if c.Name != r.consumer {

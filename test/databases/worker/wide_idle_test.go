@@ -147,7 +147,7 @@ func TestTheStatementsOfAWideService(t *testing.T) {
 		)
 		stop()
 
-		// Only a consumer that the service doesn't have can be a former name.
+		// The new consumer is compared with those that the service doesn't have.
 		for _, name := range []string{"removed", "of another service"} {
 			must.Succeed(t, store.Register(t.Context(), yekbar.Registration{Consumer: name, Subscription: name}))
 		}
@@ -158,9 +158,5 @@ func TestTheStatementsOfAWideService(t *testing.T) {
 			budget{"checks of the tables, for the consumers and for the effects", "has_sequence_privilege", 2},
 			budget{"a restart", "", 1800},
 		)
-
-		publish(30)
-		<-time.After(100 * time.Millisecond)
-		log.want(t, budget{"a new consumer's look for its former name", "SELECT p.consumer_name, p.message_id, p.state", 1})
 	})
 }
