@@ -58,7 +58,10 @@ func TestAWorkerThatSlowsDownLeavesItsKeysToASecondProcess(t *testing.T) {
 		// The quick messages let the prefetch grow.
 		l.publishWithKeys(1000, "ok")
 		l.publishWithKeys(600, "slow")
-		pass(7 * time.Second)
+
+		// Until the first slow messages have ended, a worker can still fetch at its earlier pace, and
+		// it keeps such a surplus for two seconds. So the count is taken late in the third round.
+		pass(14 * time.Second)
 		var givenBack int64
 		for _, p := range both {
 			s := p.worker.Stats()
