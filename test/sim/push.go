@@ -28,7 +28,7 @@ func (p *process) maybePushed(s *source) broker.Source {
 	}
 	c := client{s, pick(p.random, 1, 4, 20)}
 	return &pushed{must.Get(push.New(push.Config{
-		Subscription: s.name, Loop: c.loop, Logger: p.logger,
+		Subscription: s.caps.Subscription, Loop: c.loop, Logger: p.logger,
 		Counts: s.caps.Counts, MaxAttempts: s.caps.MaxAttempts, Order: s.caps.Order, KeyAffinity: s.caps.KeyAffinity,
 	})), s, s}
 }
