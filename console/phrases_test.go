@@ -133,10 +133,10 @@ func TestEachCheckHasAName(t *testing.T) {
 func TestAPhraseKeepsItsData(t *testing.T) {
 	for text, want := range map[string]string{
 		"size: a worker gave the last sign of life 1m3s ago":          "size: آخرین خبر از یک کارگر ۱ دقیقه پیش رسید",
-		"no relay runs, and 12 messages wait":                         "هیچ رله‌ای اجرا نمی‌شود، و ۱۲ پیام منتظر است",
+		"no relay runs, and 12 messages wait":                         "هیچ رله\u200cای اجرا نمی\u200cشود، و ۱۲ پیام منتظر است",
 		"stock has paused itself: the <b> exceeds 100 bytes":          "stock خودش مکث کرده است: the <b> exceeds 100 bytes",
-		"the broker is unavailable (EOF); handlers are stuck":         "کارگزار در دسترس نیست (EOF)؛ پردازشگرها گیر کرده‌اند",
-		"find out whether the calls were made: yekbar effects list 7": "ببینید فراخوانی‌ها انجام شده‌اند یا نه: yekbar effects list 7",
+		"the broker is unavailable (EOF); handlers are stuck":         "کارگزار در دسترس نیست (EOF)؛ پردازشگرها گیر کرده\u200cاند",
+		"find out whether the calls were made: yekbar effects list 7": "ببینید فراخوانی\u200cها انجام شده\u200cاند یا نه: yekbar effects list 7",
 		"a warning of a later release":                                "a warning of a later release",
 	} {
 		if got := webform.Text(string(languages["fa"].told(text))); got != want {
