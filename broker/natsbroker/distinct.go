@@ -13,6 +13,10 @@ var _ broker.Distinct = (*Source)(nil)
 // QueueIDs implements broker.Distinct. Creation times tell the servers apart.
 func (s *Source) QueueIDs() []string { return slices.Clone(s.queueIDs) }
 
+// Subjects returns the patterns of the subjects that the durable consumer delivers. A worker uses them
+// to tell the consumer of another part of the stream from a renamed consumer.
+func (s *Source) Subjects() []string { return slices.Clone(s.subjects) }
+
 // queueIDs names the durable twice. A rewind changes its own creation time, and some users
 // may not read that of the stream.
 func (s snapshot) queueIDs() (ids []string) {

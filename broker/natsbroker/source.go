@@ -109,6 +109,7 @@ type Source struct {
 	config   SourceConfig
 	caps     broker.Capabilities
 	queueIDs []string
+	subjects []string
 
 	// OpenSource sets these fields.
 	ownsConn        bool                   // Close closes the connection
@@ -182,6 +183,7 @@ func NewSource(ctx context.Context, js jetstream.JetStream, c SourceConfig) (*So
 		config:    c,
 		caps:      capabilities(c, now),
 		queueIDs:  now.queueIDs(),
+		subjects:  filtersOf(now.consumer.Config),
 		receiving: adapter.NewReceiveLock(),
 		unsettled: map[*delivery]struct{}{},
 		pull:      newPull(js, c, consumer),

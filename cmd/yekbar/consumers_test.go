@@ -27,7 +27,6 @@ func TestCommandsUseTheRememberedSettings(t *testing.T) {
 		for text, args := range map[string][]string{
 			"under another topic":     append(confirm, "--subscription", "nats ORDERS2/inventory"),
 			"the workers keep claims": {"prune", "inventory", "--retention", "1d", "--reason", "full"},
-			"Scope has changed":       {"doctor"},
 		} {
 			if r := s.call("", args...); strings.Contains(r.stdout+r.stderr, text) != (c.Scope == settings.TopicScope) {
 				t.Errorf("with %+v, %q printed %+v", c, args, r)

@@ -61,6 +61,14 @@ func TestHarmlessChangesNeedNoStep(t *testing.T) {
 				s.start(other)
 			},
 		},
+		"a new consumer of another part of the stream": {
+			before: release{source: namedAs("nats ORDERS/stock", "orders.0")},
+			change: func(s *site) {
+				other := mailer("letters")
+				other.source = namedAs("nats ORDERS/mail", "orders.1")
+				s.start(other)
+			},
+		},
 		"a new consumer for the broker of another region": {change: func(s *site) {
 			abroad := mailer("")
 			abroad.source = func(source) source { return otherBroker().Source("orders") }
@@ -130,15 +138,18 @@ func (s *site) changeSettings(consumer string, change func(*settings.Settings)) 
 	must.Succeed(s, s.store.ChangeSettings(s.Context(), consumer, func(stored *settings.Settings, _ time.Time) { change(stored) }))
 }
 
-// namedAs gives a source the name that a real broker's subscription has.
-func namedAs(subscription string) func(source) source {
-	return func(s source) source { return namedSource{s, subscription} }
+// namedAs gives a source the name and the subjects that a real broker's subscription has.
+func namedAs(subscription string, subjects ...string) func(source) source {
+	return func(s source) source { return namedSource{s, subscription, subjects} }
 }
 
 type namedSource struct {
 	broker.Source
 	subscription string
+	subjects     []string
 }
+
+func (n namedSource) Subjects() []string { return n.subjects }
 
 func (n namedSource) Unwrap() any { return n.Source }
 

@@ -43,6 +43,9 @@ type Settings struct {
 	Queues   []string  `json:"queues,omitempty"`
 	QueuesAt time.Time `json:"queues_at,omitzero"`
 
+	// Subjects are the patterns with which the source selects from its stream. Empty: unknown.
+	Subjects []string `json:"subjects,omitempty"`
+
 	// Routes says when an HTTP handler has last noted the use of each pattern of a route.
 	Routes map[string]time.Time `json:"routes,omitempty"`
 

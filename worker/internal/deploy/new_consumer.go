@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/parts/siblings"
@@ -115,7 +114,7 @@ func (c *Checks) mayBeFormerName(ctx context.Context, other yekbar.ConsumerStatu
 
 	// With a subscription of its own, the consumer can only have replaced one of the same program.
 	if !ReadsOneOf(c.Source, stored.Queues) {
-		if !mayShareMessages(c.Caps.Subscription, other.Subscription) || c.isOnOtherBroker(other) {
+		if !c.mayGetMessagesOf(other.Subscription, &stored) {
 			return false, nil
 		}
 		if same, err := c.isOfThisProgram(ctx, other); !same || err != nil {
@@ -132,39 +131,6 @@ func (c *Checks) mayBeFormerName(ctx context.Context, other yekbar.ConsumerStatu
 
 	// This comes last, because it may wait.
 	return !siblings.Has(ctx, other.Name), ctx.Err()
-}
-
-// isOnOtherBroker is for a consumer that reads none of this worker's queues. It reports whether that
-// consumer's subscription has the same name all the same, as in another region.
-//
-// The ID of a queue may also change with the broker's address. So this counts only if the broker keeps
-// acknowledged messages: there the check for a restore would find the claims of a former name.
-func (c *Checks) isOnOtherBroker(other yekbar.ConsumerStatus) bool {
-	queuesKnown := len(queueHashes(c.Source)) > 0 && len(c.Remembered.All[other.Name].Queues) > 0
-	return c.Positioner != nil && queuesKnown && other.Subscription == c.Caps.Subscription
-}
-
-// mayShareMessages reports whether two subscriptions may get the same messages. It is false if their
-// names show different brokers or different streams. Queues may be bound to anything.
-func mayShareMessages(one, other string) bool {
-	broker, streams := streamsOf(one)
-	otherBroker, otherStreams := streamsOf(other)
-	if broker == "" || broker != otherBroker {
-		return false
-	}
-
-	return streams == nil || slices.ContainsFunc(streams, func(s string) bool { return slices.Contains(otherStreams, s) })
-}
-
-// streamsOf splits the name of a subscription, such as "kafka orders,refunds/billing". It returns no
-// streams for a broker whose subscriptions don't name any.
-func streamsOf(subscription string) (broker string, streams []string) {
-	broker, rest, _ := strings.Cut(subscription, " ")
-	end := strings.LastIndexByte(rest, '/')
-	if end < 0 || !slices.Contains([]string{"nats", "kafka", "redis"}, broker) {
-		return broker, nil
-	}
-	return broker, strings.Split(rest[:end], ",")
 }
 
 // isOfThisProgram reports whether a consumer last ran in a build of this program.
