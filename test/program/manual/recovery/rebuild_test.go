@@ -72,12 +72,16 @@ func followRebuild(t *testing.T, rebuild func(context.Context, *service.Service[
 		ALTER TABLE report_2 ADD CHECK (
 			CASE WHEN account = 'account-0' AND balance = 500 THEN nextval('tries') > 1 ELSE true END)`)
 
-	app, source := shop.Service()
-	app.Consume("reports", source, yekbar.JSON(addDepositsTwice), yekbar.Config{}, worker.Config{})
-	shop.Start(app)
+	withReports := func() *service.Service[pgx.Tx] {
+		app, source := shop.Service()
+		app.Consume("reports", source, yekbar.JSON(addDepositsTwice), yekbar.Config{}, worker.Config{})
+		return app
+	}
+	stop := shop.Start(withReports())
 	shop.AwaitNumber(`SELECT count(*) FROM report WHERE balance = 600`, reportedAccounts)
+	stop()
 
-	app = service.New(shop.Store, service.Config{Logger: shop.Log.Logger()})
+	app := withReports()
 	rebuild(t.Context(), app, shop.NATS.URL())
 	shop.Start(app)
 

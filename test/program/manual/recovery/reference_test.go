@@ -2,6 +2,7 @@ package recovery_test
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -33,6 +34,12 @@ func TestTheOldHandlerUnderANewNameChargesAgain(t *testing.T) {
 	i.open = func(app *service.Service[pgx.Tx]) broker.Source {
 		return service.OpenSource(t.Context(), app, natsbroker.OpenSource, i.NATS.URL()+"/ORDERS/inventory-2?ensure=true")
 	}
+
+	// The worker takes that for a rename, until a person says otherwise.
+	if err := i.newService("inventory-2").Run(t.Context()); !strings.Contains(fmt.Sprint(err), "seems to replace") {
+		t.Fatalf("Run returned %v", err)
+	}
+	i.page.Must("yekbar consumers confirm inventory-2 --identity --reason 'a repair'")
 	i.Start(i.newService("inventory-2"))
 	i.AwaitNumber(teaInStock, 96)
 	i.wantCharged(t, i.Shop, "order-1 order-1")
