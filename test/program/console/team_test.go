@@ -136,7 +136,10 @@ func TestATeamWorksBehindAProxy(t *testing.T) {
 		lookAt(m.T, m.Page, m.site, "-lead", []view{{name: "audit", address: "audit", shows: "tbody"}})
 	})
 
-	want := []string{support + " show", onCall + " outbox-retry", onCall + " discard", onCall + " replay", onCall + " due", lead + " discard"}
+	want := []string{
+		"yekbar outbox-routes", // of the relay's first start
+		support + " show", onCall + " outbox-retry", onCall + " discard", onCall + " replay", onCall + " due", lead + " discard",
+	}
 	if got := slices.Compact(s.audit()); !slices.Equal(got, want) {
 		t.Errorf("the audit log has %q, want %q", got, want)
 	}
