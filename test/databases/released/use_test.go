@@ -13,7 +13,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
+	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -99,6 +101,10 @@ func use[Tx any](t *testing.T, s yekbar.Store[Tx], consumers []string) {
 	if err := need[yekbar.Checker](t, s).Check(t.Context()); err != nil {
 		t.Fatalf("Check returned error %v, want none", err)
 	}
+
+	// The database was loaded from a dump. From version 13 on, that pauses its relays.
+	must.Succeed(t, need[recovery.CopyStore](t, s).AcceptCopy(t.Context()))
+
 	for _, consumer := range consumers {
 		u := &user[Tx]{T: t, store: s, name: consumer, operator: need[yekbar.OperatorStore](t, s)}
 		u.lists()
@@ -194,7 +200,9 @@ func (u *user[Tx]) lists() {
 	var actions []string
 	for e, err := range u.operator.Audit(u.Context(), yekbar.AuditFilter{Consumer: u.name}) {
 		must.Succeed(u, err)
-		actions = append(actions, e.Action)
+		if e.Action != audit.Correct { // the stored releases wrote no such entry before a replay
+			actions = append(actions, e.Action)
+		}
 		if e.By != someone || e.Action == "rewind" && string(e.Detail) != "7\x00" {
 			u.Errorf("the audit log has a wrong entry: %+v", e)
 		}

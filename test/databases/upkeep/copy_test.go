@@ -151,7 +151,9 @@ func TestACopyOfACopyPausesOnAnEqualServer(t *testing.T) {
 	var places []string
 	for range 2 {
 		file := m.dump("--no-owner")
+		sameBroker := m.broker // with another one, the relay would be refused
 		m = &mailer{site: onPgx(t, servers.StartPostgreSQL(t, servers.Options{}).NewDatabase)}
+		m.broker = sameBroker
 		m.load(file)
 		places = append(places, m.value("SELECT tableoid::text FROM {installation}"))
 		m.wantPaused()
