@@ -238,10 +238,7 @@ func TestARestoreGoesBackOnlyToTheTakeover(t *testing.T) {
 	must.Succeed(t, s.store.SavePositions(t.Context(), "billing", saved))
 
 	to := "billing:" + s.orders + "/0=12"
-	p := s.start(s.takingOver(""))
-	await.True(t, patience, "the worker names the position", func() bool { return strings.Contains(p.log.String(), to) })
-	must.Succeed(t, p.stop())
-	must.Succeed(t, s.store.SavePositions(t.Context(), "billing", saved))
+	s.wantRefusal(s.takingOver(""), to)
 	s.wantOutput("they stay lost", "recover", "--broker", s.url(""), "--to", to, "--reason", "a test", "--dry-run")
 	s.wantOutput("rewound from 14 to 12", "recover", "--broker", s.url(""), "--to", to, "--reason", "a test", "--workers-stopped")
 	s.runUntil(s.plain(""), 5)
@@ -278,9 +275,7 @@ func TestABackupFromBeforeTheMoveIsNoTakeover(t *testing.T) {
 	s.wantRefusal(s.plain(""), "a worker of Yekbar has acknowledged")
 	s.wantOutput(s.orders+"/0=5", "recover", "--broker", s.url(""), "--reason", "a test", "--dry-run")
 
-	p := s.start(s.takingOver(""))
-	await.True(t, patience, "the worker reports the gap", func() bool { return strings.Contains(p.log.String(), s.orders+"/0=5") })
-	must.Succeed(t, p.stop())
+	s.wantRefusal(s.takingOver(""), "a worker of Yekbar has acknowledged")
 	s.wantRewind("rewound from 8 to 5", s.url(""), "--to", s.orders+"/0=5", "--apply-again")
 	s.runUntil(s.plain(""), 3)
 }
