@@ -3,6 +3,6 @@ module github.com/yekbar-go/yekbar/protoyekbar
 go 1.25.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270105154148-aac8d19d3454
+	github.com/yekbar-go/yekbar v0.0.0-20270105183431-c435bb860f71
 	google.golang.org/protobuf v1.36.12
 )
