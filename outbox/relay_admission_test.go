@@ -223,7 +223,8 @@ func TestHarmlessChangesOfARelayNeedNoStep(t *testing.T) {
 				next := l.deploy(r)
 				must.Succeed(l.t, previous.Health(), previous.stop())
 				pass(time.Minute)
-				if must.Succeed(l.t, next.Health()); l.stats().Relays != 1 {
+				must.Succeed(l.t, next.Health())
+				if l.stats().Relays != 1 {
 					l.t.Fatalf("the relay of %v doesn't run: %v", r, next.stop())
 				}
 				previous = next
