@@ -123,5 +123,5 @@ func (o *Outbox[Tx]) checkRelay() error {
 	if b == nil || time.Now().Before(b.from) {
 		return nil
 	}
-	return mark.As(yekbar.ErrUnavailable, fmt.Errorf("yekbar/outbox: the outbox takes no messages: %w", b.why))
+	return mark.As(yekbar.ErrUnavailable, fmt.Errorf("yekbar/outbox: %w: %w", mark.ErrOutboxBarred, b.why))
 }

@@ -11,6 +11,9 @@ var (
 	// ErrConnectionLost marks an outage that began while a handler ran. The handler
 	// may have caused it.
 	ErrConnectionLost = errors.New("the connection was lost while the handler ran")
+	// ErrOutboxBarred marks the error of an outbox that takes no messages, because its relay is
+	// not admitted.
+	ErrOutboxBarred = errors.New("the outbox takes no messages")
 	// ErrOwnRecord marks the error of reading or writing one of Yekbar's own records.
 	ErrOwnRecord = errors.New("a record of Yekbar's own failed")
 	// ErrStarting marks the error of a part that is not ready because it is still starting.

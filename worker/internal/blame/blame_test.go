@@ -61,6 +61,7 @@ func TestBlame(t *testing.T) {
 		{"the handler's table is missing", yekbar.Permanent(yekbar.ErrEnvironment), damning, Ruling{Fault: UnfitDatabase}},
 		{"a copy is in flight", yekbar.ErrInFlight, damning, Ruling{Fault: Nobody}},
 		{"the pool is full", errors.Join(lost, &yekbar.BusyError{}), damning, Ruling{Fault: Nobody}},
+		{"the outbox waits for its relay", errors.Join(lost, mark.ErrOutboxBarred), damning, Ruling{Fault: Nobody}},
 		{"a record of ours fails", mark.As(mark.ErrOwnRecord, yekbar.ErrTransient), damning, Ruling{Fault: Nobody}},
 		{"a record of ours finds the pool full", mark.As(mark.ErrOwnRecord, &yekbar.BusyError{}), damning, Ruling{Fault: Outage}},
 
