@@ -118,11 +118,11 @@ func (i *inspection) read(dest any, value, table, rest string) (found bool) {
 	}
 
 	found = i.ask(dest, "SELECT "+value+" FROM "+i.names.Table(i.dialect, table)+" "+rest+" LIMIT 1")
-	switch sqlerror.StateOrNumber(i.err) {
-	case "1142", "1143": // no right to the table, or to a column
+	switch code := sqlerror.StateOrNumber(i.err); {
+	case code == "1142", code == "1143": // no right to the table, or to a column
 		i.denied[table] = true
 		i.err = nil
-	case "1146": // no such table
+	case sqlerror.NoSuchTable(i.err): // another migration may have dropped it since the catalog was read
 		i.err = nil
 	}
 	return found

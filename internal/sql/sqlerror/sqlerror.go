@@ -193,6 +193,18 @@ func OfSetting(err error) error {
 	return err
 }
 
+// NoSuchTable reports whether a statement names a table that doesn't exist.
+func NoSuchTable(err error) bool {
+	switch StateOrNumber(err) {
+	case "42P01", "1146": // PostgreSQL; MariaDB and MySQL
+		return true
+	}
+
+	// SQLite has only a general code for it.
+	_, ofSQLite := Code(err)
+	return ofSQLite && strings.Contains(err.Error(), "no such table: ")
+}
+
 // ReadOnly reports whether a server has refused a write because it, the session or the
 // transaction is read-only.
 func ReadOnly(err error) bool {

@@ -1,11 +1,17 @@
 package sqlstore_test
 
 import (
+	"context"
+	"database/sql"
 	"errors"
+	"fmt"
+	"strings"
+	"sync"
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
+	"github.com/yekbar-go/yekbar/internal/records/initialrows"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -86,4 +92,47 @@ func TestSQLStoreMigrateNeverGoesBack(t *testing.T) {
 			t.Errorf("version %d, %v; want 99", have, err)
 		}
 	})
+}
+
+// An interruptedReader calls interrupt before each query that contains the text before.
+type interruptedReader struct {
+	*sql.DB
+	before    string
+	interrupt func()
+}
+
+func (r interruptedReader) QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row {
+	if strings.Contains(query, r.before) {
+		r.interrupt()
+	}
+	return r.DB.QueryRowContext(ctx, query, args...)
+}
+
+// A migration looks at the tables before it has the lock, so another one may drop some meanwhile.
+func TestTablesAreDroppedDuringAnInspection(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		downTo int
+		before string
+	}{
+		{0, schema.SchemaVersion},
+		{0, schema.Installation},
+		{1, schema.OutboxLanes},
+	} {
+		t.Run(fmt.Sprintf("down to version %d before %s is read", c.downTo, c.before), func(t *testing.T) {
+			t.Parallel()
+			drivers.Each(t, func(t *testing.T, d drivers.Driver) {
+				s, db := d.Store(t, sqlstore.Config{})
+				migrated := errors.New("the other migration has not run")
+				reader := interruptedReader{db, c.before, sync.OnceFunc(func() {
+					migrated = s.MigrateTo(t.Context(), c.downTo)
+				})}
+
+				state, err := initialrows.Inspect(t.Context(), reader, schema.Dialect(d.Dialect.String()), schema.Names{})
+				if err := errors.Join(migrated, err, state.Err()); err != nil {
+					t.Error(err)
+				}
+			})
+		})
+	}
 }
