@@ -17,8 +17,7 @@ import (
 // A false stop is a fault too. So each change of this table must start without a step, without a
 // warning and without a pause. A new check of the start adds the harmless changes that resemble its
 // mistake. Those of a relay are in outbox/relay_admission_test.go. Those that need a real server, such
-// as a promoted standby or a new password, are in test/databases/upkeep and test/databases/secrets. and those of a
-// relay's destinations in the package outbox.
+// as a promoted standby or a new password, are in test/databases/upkeep and test/databases/secrets.
 func TestHarmlessChangesNeedNoStep(t *testing.T) {
 	byOrder := yekbar.FromJSON("order").ID
 	withID := func(id yekbar.IDFunc) release { return release{config: yekbar.Config{ID: id}, source: withoutHistory} }
@@ -35,7 +34,7 @@ func TestHarmlessChangesNeedNoStep(t *testing.T) {
 			s.start(s.current)
 			s.start(s.current)
 		}},
-		"a month without a worker": {change: steps((*site).stopAll, waiting(31*24*time.Hour), restart)},
+		"a month without a worker": {change: steps((*site).stopAll, waiting(month), restart)},
 
 		"a new consumer in the service": {change: func(s *site) { s.deploy(s.withMailer("mails")) }},
 		"a new consumer in another program": {change: func(s *site) {
@@ -77,12 +76,16 @@ func TestHarmlessChangesNeedNoStep(t *testing.T) {
 		"a new consumer after the removal of another": {change: func(s *site) {
 			s.deploy(s.withMailer("mails"))
 			s.deploy(release{})
-			plan, err := s.operator().PlanConfirmRemoval(s.Context(), "mail")
-			apply(s, plan, err)
-
-			s.deploy(release{more: func(p *pod) {
-				p.app.Consume("statistics", s.source("statistics"), doNothing, yekbar.Config{}, worker.Config{})
-			}})
+			s.confirmRemoval("mail")
+			s.deploy(s.withStatistics())
+		}},
+		"a new consumer, a month after another has ended": {change: func(s *site) {
+			s.deploy(s.withMailer("mails"))
+			s.stopAll()
+			s.pass(month)
+			s.deploy(s.withStatistics())
+			s.pass(moment)
+			s.confirmRemoval("mail") // only for doctor, which misses its workers
 		}},
 
 		"a rollback of new settings": {change: steps(
@@ -127,6 +130,18 @@ func TestHarmlessChangesNeedNoStep(t *testing.T) {
 			})
 		}
 	}
+}
+
+// withStatistics is the shop with a consumer that has its own subscription.
+func (s *site) withStatistics() release {
+	return release{more: func(p *pod) {
+		p.app.Consume("statistics", s.source("statistics"), doNothing, yekbar.Config{}, worker.Config{})
+	}}
+}
+
+func (s *site) confirmRemoval(consumer string) {
+	plan, err := s.operator().PlanConfirmRemoval(s.Context(), consumer)
+	apply(s, plan, err)
 }
 
 // ranElsewhere makes it seem that a consumer belongs to another program than this test.

@@ -32,6 +32,9 @@ func withoutHistory(source broker.Source) broker.Source {
 	return unwrappingSource{source, struct{ broker.Distinct }{source.(broker.Distinct)}}
 }
 
+// month is longer than the default of Retention.
+const month = 31 * 24 * time.Hour
+
 const looksRenamed = `the consumer is new, and seems to replace "stock"`
 
 // startMailer gives the other program a subscription of its own.
@@ -72,6 +75,16 @@ func TestAdviceAboutRenames(t *testing.T) {
 				deploying(release{consumer: "inventory", source: withoutHistory}), restart,
 			),
 			ways: ways{"FormerNames": nameFormer, "go back": deploying(release{})},
+		},
+		{
+			name: "a new name after a month without a worker, while copies wait in the queue",
+			says: looksRenamed,
+			in:   refusal,
+			cause: steps(
+				deploying(release{source: withoutHistory}), (*site).stopAll, (*site).sendCopies, waiting(month),
+				deploying(release{consumer: "inventory", source: withoutHistory}),
+			),
+			ways: ways{"go back": deploying(release{})},
 		},
 		{
 			name:  "a new name after the old one",

@@ -106,15 +106,11 @@ func (c *Checks) mayBeFormerName(ctx context.Context, other yekbar.ConsumerStatu
 		return false, nil
 	}
 
-	// Its claims would be pruned by now if it still ran, so no copy is expected any more.
-	goneForLong := stored.Retention > 0 && c.Remembered.At.Sub(other.SeenAt) > stored.Retention
-	if goneForLong {
-		return false, nil
-	}
-
 	// With a subscription of its own, the consumer can only have replaced one of the same program.
 	if !ReadsOneOf(c.Source, stored.Queues) {
-		if !c.mayGetMessagesOf(other.Subscription, &stored) {
+		// A former name would not protect against copies that are older than Retention either.
+		goneForLong := stored.Retention > 0 && c.Remembered.At.Sub(other.SeenAt) > stored.Retention
+		if goneForLong || !c.mayGetMessagesOf(other.Subscription, &stored) {
 			return false, nil
 		}
 		if same, err := c.isOfThisProgram(ctx, other); !same || err != nil {
