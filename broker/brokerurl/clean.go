@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
 
 // hiddenText stands in texts where a secret was.
@@ -51,16 +53,8 @@ func (u *URL) Clean(err error) error {
 	if text == err.Error() {
 		return err
 	}
-	return &cleanError{text, err}
+	return plain.Reworded(text, err)
 }
-
-type cleanError struct {
-	text string
-	err  error
-}
-
-func (c *cleanError) Error() string { return c.text }
-func (c *cleanError) Unwrap() error { return c.err }
 
 var (
 	// ordinaryWord matches words that occur in many sentences, such as test or

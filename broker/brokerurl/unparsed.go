@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
 
 // This file is for URLs and connection strings that another library parses. If a password has an
@@ -32,7 +34,7 @@ func Conceal(raw string, err error) error {
 		if urlStart.MatchString(raw) {
 			advice = escapeAdvice
 		}
-		return &cleanError{kindOf(err) + " (the details could quote the password; to see them, " + advice + ")", err}
+		return plain.Reworded(kindOf(err)+" (the details could quote the password; to see them, "+advice+")", err)
 	}
 
 	// A library can quote a clear password only together with its surroundings.
@@ -49,7 +51,7 @@ func Conceal(raw string, err error) error {
 	if text == err.Error() {
 		return err
 	}
-	return &cleanError{text, err}
+	return plain.Reworded(text, err)
 }
 
 // HostOf returns the host of u for an error's text. u was parsed from raw. If that host may be a part

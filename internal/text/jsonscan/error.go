@@ -5,6 +5,8 @@ import (
 	"errors"
 	"regexp"
 	"strings"
+
+	"github.com/yekbar-go/yekbar/internal/text/plain"
 )
 
 var quoted = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
@@ -25,13 +27,5 @@ func WithoutValues(err error) error {
 		// The error comes from a type that decodes itself, such as time.Time.
 		text = quoted.ReplaceAllString(text, `"…"`)
 	}
-	return &valuelessError{text, err}
+	return plain.Reworded(text, err)
 }
-
-type valuelessError struct {
-	text string
-	err  error
-}
-
-func (e *valuelessError) Error() string { return e.text }
-func (e *valuelessError) Unwrap() error { return e.err }

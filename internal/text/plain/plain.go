@@ -53,18 +53,21 @@ func Error(err error) error {
 	}
 	whole := fmt.Sprint(err) // unlike err.Error(), it survives a nil pointer
 	if line := Line(withoutRequestURLs(whole)); line != whole {
-		return &lineError{line, err}
+		return Reworded(line, err)
 	}
 	return err
 }
 
-type lineError struct {
-	line string
+// Reworded returns an error with another text than err. errors.Is and errors.As still find err.
+func Reworded(text string, err error) error { return &rewordedError{text, err} }
+
+type rewordedError struct {
+	text string
 	err  error
 }
 
-func (e *lineError) Error() string { return e.line }
-func (e *lineError) Unwrap() error { return e.err }
+func (e *rewordedError) Error() string { return e.text }
+func (e *rewordedError) Unwrap() error { return e.err }
 
 // A spelling returns what stands for char, which is one character or one invalid byte.
 type spelling func(char string) string
