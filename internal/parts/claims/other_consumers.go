@@ -3,7 +3,6 @@ package claims
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/survey"
@@ -21,18 +20,10 @@ func (r Reader) ClaimedInSubscription(ctx context.Context, subscription, id stri
 		return "", err
 	}
 
-	candidates := slices.DeleteFunc(all, func(c yekbar.ConsumerStatus) bool {
-		return c.Subscription != "" && c.Subscription != subscription
-	})
-	return r.claimedByOther(ctx, candidates, id)
-}
-
-// claimedByOther returns the first candidate that has a claim with this key, or "". It skips the
-// Reader's own consumer.
-func (r Reader) claimedByOther(ctx context.Context, candidates []yekbar.ConsumerStatus, id string) (string, error) {
 	var keys []trail.ClaimKey
-	for _, c := range candidates {
-		if c.Name != r.consumer {
+	for _, c := range all {
+		mayReadIt := c.Subscription == "" || c.Subscription == subscription
+		if mayReadIt && c.Name != r.consumer {
 			keys = append(keys, trail.ClaimKey{Consumer: c.Name, Key: id})
 		}
 	}
