@@ -193,16 +193,16 @@ func OfSetting(err error) error {
 	return err
 }
 
-// NoSuchTable reports whether a statement names a table that doesn't exist.
+// NoSuchTable reports whether one of Yekbar's own statements names a table that doesn't exist.
 func NoSuchTable(err error) bool {
 	switch StateOrNumber(err) {
 	case "42P01", "1146": // PostgreSQL; MariaDB and MySQL
 		return true
 	}
 
-	// SQLite has only a general code for it.
-	_, ofSQLite := Code(err)
-	return ofSQLite && strings.Contains(err.Error(), "no such table: ")
+	// SQLite has only the general code SQLITE_ERROR, also for a missing column.
+	code, ok := Code(err)
+	return ok && code&0xff == 1
 }
 
 // ReadOnly reports whether a server has refused a write because it, the session or the
