@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270105183431-c435bb860f71
+	github.com/yekbar-go/yekbar v0.0.0-20270105201245-0b86b558af64
 	gorm.io/gorm v1.31.2
 )
 
