@@ -98,7 +98,7 @@ func (s *Store) BeginCall(ctx context.Context, consumer, messageID string, repea
 			err = yekbar.ErrNotHeld
 		}
 		if err == nil {
-			err = recovery.CheckCall(s.alarmDetail(), consumer)
+			err = recovery.CheckCall(s.newestEntry(audit.Everyone, audit.Alarm).Detail, consumer)
 		}
 		if err != nil {
 			return fmt.Errorf("memstore: begin the call of effect %q of %q: %w", messageID, consumer, err)
@@ -113,16 +113,6 @@ func (s *Store) BeginCall(ctx context.Context, consumer, messageID string, repea
 		return nil
 	})
 	return c, begun, err
-}
-
-// alarmDetail returns the state of the alarm of a restore, or nil. The caller holds the lock.
-func (s *Store) alarmDetail() []byte {
-	for i := range slices.Backward(s.audit) {
-		if e := &s.audit[i]; e.Consumer == recovery.Everyone && e.MessageID == audit.Alarm {
-			return e.Detail
-		}
-	}
-	return nil
 }
 
 // UndoCalls implements yekbar.EffectStore.

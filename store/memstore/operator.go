@@ -67,18 +67,23 @@ func (s *Store) RecordAfter(_ context.Context, e yekbar.AuditEntry, newest int64
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	var found int64
-	for _, earlier := range s.audit {
-		if earlier.Consumer == e.Consumer && earlier.MessageID == e.MessageID {
-			found = earlier.ID
-		}
-	}
-	if found != newest {
+	if s.newestEntry(e.Consumer, e.MessageID).ID != newest {
 		return false, nil
 	}
 	e.Detail = bytes.Clone(e.Detail)
 	s.log(e)
 	return true, nil
+}
+
+// newestEntry returns the newest audit entry about a message, or the zero entry. The caller holds
+// the lock.
+func (s *Store) newestEntry(consumer, messageID string) yekbar.AuditEntry {
+	for i := range slices.Backward(s.audit) {
+		if e := &s.audit[i]; e.Consumer == consumer && e.MessageID == messageID {
+			return *e
+		}
+	}
+	return yekbar.AuditEntry{}
 }
 
 // Replay implements yekbar.OperatorStore.

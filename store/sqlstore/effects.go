@@ -182,7 +182,7 @@ func (t *transaction) lockCallsUnlessAlarm(consumer, messageID string) (c yekbar
 		"SELECT "+d.Bytes("detail"),
 		"FROM "+d.Table(schema.AuditLog)+" a",
 		d.ForceIndex("`message`"),
-		"WHERE a.consumer_name = '"+recovery.Everyone+"' AND a.message_id = '"+audit.Alarm+"'",
+		"WHERE a.consumer_name = '"+audit.Everyone+"' AND a.message_id = '"+audit.Alarm+"'",
 		"ORDER BY a.id DESC",
 		"LIMIT 1",
 	)

@@ -19,10 +19,9 @@ type Store interface {
 	RecordAfter(ctx context.Context, e yekbar.AuditEntry, newest int64) (written bool, err error)
 }
 
-// The entries have this consumer and these message IDs, so that one look at an index finds them.
+// The entries have these message IDs, so that one look at an index finds them.
 // The newest entry of records is the one that counts.
 const (
-	everyone = "(all)"
 	records  = "destinations"
 	refusals = "refused relay"
 )
@@ -68,7 +67,7 @@ func storeRefusal(ctx context.Context, store Store, d Decision) (int64, error) {
 	refusal := entry(audit.OutboxRefusal, refusals, d.next, yekbar.Actor{Name: "yekbar", Reason: d.Why})
 	for {
 		var newest int64
-		for e, err := range store.Audit(ctx, yekbar.AuditFilter{Consumer: everyone, MessageID: refusals, Limit: recentRefusals}) {
+		for e, err := range store.Audit(ctx, yekbar.AuditFilter{Consumer: audit.Everyone, MessageID: refusals, Limit: recentRefusals}) {
 			if err != nil {
 				return 0, err
 			}
@@ -117,7 +116,7 @@ func Move(ctx context.Context, store Store, to Record, by yekbar.Actor) error {
 
 // first returns the newest entry that passes a filter, or nil, and its record.
 func first(ctx context.Context, store Store, f yekbar.AuditFilter) (*yekbar.AuditEntry, Record, error) {
-	f.Consumer = everyone
+	f.Consumer = audit.Everyone
 	f.Limit = 1
 	for e, err := range store.Audit(ctx, f) {
 		var r Record
@@ -133,7 +132,7 @@ func first(ctx context.Context, store Store, f yekbar.AuditFilter) (*yekbar.Audi
 }
 
 func entry(action, subject string, r Record, by yekbar.Actor) yekbar.AuditEntry {
-	return yekbar.AuditEntry{Action: action, Consumer: everyone, MessageID: subject, By: by, Detail: r.text()}
+	return yekbar.AuditEntry{Action: action, Consumer: audit.Everyone, MessageID: subject, By: by, Detail: r.text()}
 }
 
 func (r Record) text() []byte {

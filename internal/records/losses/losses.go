@@ -20,11 +20,8 @@ import (
 // its broker's limit loses messages all the time.
 const MostOpen = 10
 
-// All entries have this consumer and message ID, so that one look at an index finds them.
-const (
-	everyone = "(all)"
-	subject  = "loss"
-)
+// All entries have this message ID, so that one look at an index finds them.
+const subject = "loss"
 
 // A Record is a stored loss.
 type Record struct {
@@ -67,7 +64,7 @@ func (all Records) Open(consumers ...string) (open Records) {
 func Read(ctx context.Context, store yekbar.OperatorStore) (Records, error) {
 	var stored Records
 	var confirmed []int64
-	for e, err := range store.Audit(ctx, yekbar.AuditFilter{Consumer: everyone, MessageID: subject}) {
+	for e, err := range store.Audit(ctx, yekbar.AuditFilter{Consumer: audit.Everyone, MessageID: subject}) {
 		if err != nil {
 			return nil, err
 		}
@@ -137,5 +134,5 @@ func write(ctx context.Context, store yekbar.OperatorStore, action string, detai
 	if err != nil {
 		return err
 	}
-	return store.Record(ctx, yekbar.AuditEntry{Action: action, Consumer: everyone, MessageID: subject, By: by, Detail: text})
+	return store.Record(ctx, yekbar.AuditEntry{Action: action, Consumer: audit.Everyone, MessageID: subject, By: by, Detail: text})
 }

@@ -151,7 +151,7 @@ func CheckResume(ctx context.Context, store yekbar.OperatorStore, remembered set
 }
 
 // CheckCall is for a store's BeginCall. It returns yekbar.ErrRestoreAlarm if the alarm holds the
-// effect. detail is that of the newest entry with the consumer [Everyone] and the message ID
+// effect. detail is that of the newest entry with the consumer audit.Everyone and the message ID
 // audit.Alarm, or nil. pgxstore has the same rule in SQL.
 func CheckCall(detail []byte, effect string) error {
 	if len(detail) == 0 {

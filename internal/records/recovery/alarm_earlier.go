@@ -35,7 +35,7 @@ func readAlarmState(ctx context.Context, store yekbar.OperatorStore) (s alarmSta
 		s.Began = s.Entry.At
 	}
 
-	for e, err := range store.Audit(ctx, yekbar.AuditFilter{Consumer: Everyone}) {
+	for e, err := range store.Audit(ctx, yekbar.AuditFilter{Consumer: audit.Everyone}) {
 		if err != nil || e.ID <= s.Entry.ID {
 			return s, err
 		}

@@ -10,13 +10,13 @@ import (
 
 // RecordNothingRestored writes the audit entry of yekbar recover --nothing-restored.
 func RecordNothingRestored(ctx context.Context, store yekbar.OperatorStore, detail []byte, by yekbar.Actor) error {
-	return store.Record(ctx, yekbar.AuditEntry{Action: audit.NothingRestored, Consumer: Everyone, MessageID: audit.NothingRestored, By: by, Detail: detail})
+	return store.Record(ctx, yekbar.AuditEntry{Action: audit.NothingRestored, Consumer: audit.Everyone, MessageID: audit.NothingRestored, By: by, Detail: detail})
 }
 
 // ExplainedUntil returns the time before which a missing claim is no sign of a restore: a person
 // has said so, or a test has reset the tables. A restore to an earlier moment takes that entry away.
 func ExplainedUntil(ctx context.Context, store yekbar.OperatorStore) (time.Time, error) {
-	filter := yekbar.AuditFilter{Consumer: Everyone, MessageID: audit.NothingRestored, Limit: 1}
+	filter := yekbar.AuditFilter{Consumer: audit.Everyone, MessageID: audit.NothingRestored, Limit: 1}
 	if at, err := lastTime(ctx, store, filter, audit.NothingRestored); err != nil || !at.IsZero() {
 		return at, err
 	}

@@ -27,9 +27,6 @@ const (
 // Effects is effect.Subscription, which the worker can't import.
 const Effects = "effects"
 
-// Everyone is the consumer of these entries. With a consumer, an index finds them.
-const Everyone = "(all)"
-
 // A Stage says how far a subject is. It is "" if the subject has never begun.
 type Stage string
 
@@ -62,7 +59,7 @@ func (s State) Holds(consumer string) bool { return s.Open() && !slices.Contains
 
 // Read returns the present state.
 func (j Subject) Read(ctx context.Context, store yekbar.OperatorStore) (s State, err error) {
-	for e, err := range store.Audit(ctx, yekbar.AuditFilter{Consumer: Everyone, MessageID: string(j), Limit: 1}) {
+	for e, err := range store.Audit(ctx, yekbar.AuditFilter{Consumer: audit.Everyone, MessageID: string(j), Limit: 1}) {
 		if err != nil || e.Action != string(j) {
 			return s, err
 		}
@@ -87,7 +84,7 @@ func (j Subject) Write(ctx context.Context, store yekbar.OperatorStore, s State,
 	if err != nil {
 		return err
 	}
-	return store.Record(ctx, yekbar.AuditEntry{Action: string(j), Consumer: Everyone, MessageID: string(j), By: by, Detail: detail})
+	return store.Record(ctx, yekbar.AuditEntry{Action: string(j), Consumer: audit.Everyone, MessageID: string(j), By: by, Detail: detail})
 }
 
 // Pause pauses a consumer. The reason names the subject, and moves with the pause if the
