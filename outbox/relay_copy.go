@@ -34,10 +34,7 @@ func (l *loop) fetched(call databaseCall, err error) bool {
 
 // pauseForCopy forgets all lanes and their rows.
 func (l *loop) pauseForCopy() {
-	for _, lane := range l.lanes {
-		l.dropLane(lane.Lane)
-	}
-	clear(l.lanes)
+	l.dropAllLanes()
 	l.unread = nil
 
 	if !l.inCopy {

@@ -65,6 +65,14 @@ func (l *loop) dropAll(s *sequence) {
 	s.updateReady()
 }
 
+// dropAllLanes forgets the relay's lanes, and their waiting entries.
+func (l *loop) dropAllLanes() {
+	for _, lane := range l.lanes {
+		l.dropLane(lane.Lane)
+	}
+	clear(l.lanes)
+}
+
 // dropLane forgets the waiting entries of a lane.
 func (l *loop) dropLane(lane Lane) {
 	// An entry without an ordering key is in no list of its destination until it is complete.
