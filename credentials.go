@@ -32,7 +32,7 @@ func (c *Consumer[Tx]) WithoutCredentials(m *Message) *Message {
 	return kept
 }
 
-// A reading has what the functions of a Config find in a message.
+// A reading has the results of a Config's functions for one message.
 type reading struct {
 	claimKey    string // "" if the message has no usable ID
 	messageType string

@@ -10,7 +10,7 @@ import (
 // This file says where an IDFunc reads the ID. A worker compares that with its last start, because
 // with another path or header it would find none of the earlier claims.
 //
-// A function value doesn't show what it has captured. So the functions of this package answer a
+// A function value doesn't show its captured variables. So the functions of this package answer a
 // special message with their place. A user's function never gets that message.
 
 // askPlace is that message. Only its address counts.

@@ -12,7 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 )
 
-// A change leads to an address that says what was done, and that page shows it in a banner. But
+// A change leads to an address that names its action, and that page shows it in a banner. But
 // an address can be opened again, and things change while a page is open. So each page lists the
 // actions that agree with its present state, in visit.agrees. No other action gets a banner, and
 // the script hides a banner when a refresh no longer lists its action.

@@ -50,7 +50,7 @@ func (v *visit) groupName(g *operate.Group) template.HTML {
 	return v.causeName(g.HeldAs, g.Messages[0].Error)
 }
 
-// causeToken returns what stands for the ID of a cause in an address.
+// causeToken returns the encrypted ID of a cause, for an address.
 func (v *visit) causeToken(id string) string {
 	block := make([]byte, aes.BlockSize)
 	copy(block, id)

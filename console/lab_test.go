@@ -170,7 +170,7 @@ func (l *lab) park(id, failure string) {
 	l.hold(yekbar.HeldMessage{Consumer: "inventory", MessageID: id, State: yekbar.StateParked, Reason: yekbar.ReasonDelayed, Errors: []string{failure}})
 }
 
-// pausesItself does what a worker of inventory does when every message fails.
+// pausesItself acts like a worker of inventory whose messages all fail.
 func (l *lab) pausesItself() {
 	l.Helper()
 	must.Succeed(l, l.store.SavePositions(l.Context(), "inventory", map[string]string{"orders": "1"})) // a sign of life

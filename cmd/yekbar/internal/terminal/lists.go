@@ -116,7 +116,7 @@ func (p *Printer) cause(c *operate.Cause) {
 	}
 }
 
-// detailNames say what the detail of an action is.
+// detailNames has the name of the detail of each action that needs one.
 var detailNames = map[string]string{
 	audit.Correct: "the corrected payload",
 	audit.Replay:  "the payload before it was corrected",
