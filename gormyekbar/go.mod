@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270105201245-0b86b558af64
+	github.com/yekbar-go/yekbar v0.0.0-20270105210138-ac8b23ca23ff
 	gorm.io/gorm v1.31.2
 )
 

@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/otelyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270105201245-0b86b558af64
+	github.com/yekbar-go/yekbar v0.0.0-20270105210138-ac8b23ca23ff
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0

@@ -8,7 +8,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/credentials v1.21.1
 	github.com/aws/aws-sdk-go-v2/service/sqs v1.53.0
 	github.com/aws/smithy-go v1.28.9
-	github.com/yekbar-go/yekbar v0.0.0-20270105201245-0b86b558af64
+	github.com/yekbar-go/yekbar v0.0.0-20270105210138-ac8b23ca23ff
 )
 
 require (

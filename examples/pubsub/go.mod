@@ -5,7 +5,7 @@ go 1.26.0
 
 require (
 	cloud.google.com/go/pubsub/v2 v2.9.0
-	github.com/yekbar-go/yekbar v0.0.0-20270105201245-0b86b558af64
+	github.com/yekbar-go/yekbar v0.0.0-20270105210138-ac8b23ca23ff
 	google.golang.org/api v0.317.0
 	google.golang.org/grpc v1.85.0
 )

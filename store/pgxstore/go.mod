@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/yekbar-go/yekbar v0.0.0-20270105201245-0b86b558af64
+	github.com/yekbar-go/yekbar v0.0.0-20270105210138-ac8b23ca23ff
 )
 
 require (
