@@ -125,7 +125,7 @@ services:
 
   mosquitto:
     image: eclipse-mosquitto:2
-    command: ["sh", "-c", "printf 'listener 1883\\nallow_anonymous true\\nmax_queued_messages 100000\\nmax_packet_size 1048576\\n' > /tmp/c && exec mosquitto -c /tmp/c"]
+    command: ["sh", "-c", "printf 'listener 1883\\nallow_anonymous true\\n' > /tmp/c && exec mosquitto -c /tmp/c"]
     ports: ["127.0.0.1::1883"]
     healthcheck:
       test: ["CMD", "mosquitto_sub", "-t", "$$SYS/broker/version", "-C", "1", "-W", "2"]

@@ -50,6 +50,9 @@ type bench struct {
 	missing  []error // why the other servers are missing
 }
 
+// roomForBacklog lets Mosquitto keep the messages that a benchmark publishes before its worker starts.
+var roomForBacklog = map[string]string{"max_queued_messages": "100000"}
+
 func newBench(t testing.TB, wanted func(target) bool) *bench {
 	t.Helper()
 	b := &bench{database: newDatabase(t), urls: map[servers.Kind]string{}}
@@ -65,7 +68,11 @@ func newBench(t testing.TB, wanted func(target) bool) *bench {
 		}
 		started[kind] = true
 		starting.Go(func() {
-			s, err := servers.Start(t.Context(), kind, servers.Options{}) // Main stops it
+			var options servers.Options
+			if kind == servers.KindMosquitto {
+				options.Settings = roomForBacklog
+			}
+			s, err := servers.Start(t.Context(), kind, options) // Main stops it
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {

@@ -94,8 +94,6 @@ func (b *bench) workerMemory(t *testing.B, of target) {
 	c := memoryWorker{of.name, b.urls[of.server], servers.UniqueName("memory"), b.database.url, *fixedPrefetch}
 	limit := podMiB
 	if of.server == servers.KindMosquitto {
-		// It would write all messages to its disk every second.
-		c.Server = servers.StartMosquitto(t, servers.Options{Settings: map[string]string{"persistence": "false"}}).URL()
 		limit = math.MaxInt
 		t.Log("NOT LIMITED: MQTT has no limit in bytes, and Mosquitto 2.0.11 sends its whole backlog")
 	}

@@ -272,7 +272,7 @@ func TestOneClientIDTwice(t *testing.T) {
 // source must log that and continue with a new session.
 func TestKilledServerForgets(t *testing.T) {
 	t.Parallel()
-	server := servers.StartMosquitto(t, servers.Options{Settings: map[string]string{"autosave_interval": "3600"}})
+	server := servers.StartMosquitto(t, servers.Options{})
 	c := subscribe(t, server.URL())
 	var log brokersuite.Log
 	c.Logger = log.Logger()

@@ -7,8 +7,9 @@ import (
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
+// The server has a limit of size, so that the suite can exceed it.
 func TestSuiteShared(t *testing.T) {
-	url := servers.Mosquitto(t)
+	url := servers.StartMosquitto(t, servers.Options{Settings: map[string]string{"max_packet_size": "1048576"}}).URL()
 	brokertest.Run(t, func(t *testing.T) *brokertest.Fixture { return fixture(t, subscribe(t, url)) })
 }
 

@@ -37,6 +37,9 @@ func findMosquitto() (string, error) {
 }
 
 // planMosquitto plans a server. listeners has the lines of further listeners.
+//
+// It has Mosquitto's own limits, as users have them: a session holds 1,000 messages, and the state
+// is saved every 30 minutes. Only persistence is switched on, as Debian's package does.
 func planMosquitto(dir string, o Options, listeners string) (plan, error) {
 	if o.Language != "" || o.Fsync {
 		return plan{}, errors.New("servers: Mosquitto has no languages and no fsync, so leave Options.Language and Fsync empty")
@@ -60,11 +63,7 @@ func planMosquitto(dir string, o Options, listeners string) (plan, error) {
 		"allow_anonymous":      "true",
 		"persistence":          "true",
 		"persistence_location": home + "/",
-		// If it is killed, it loses all changes since it last wrote its state.
-		"autosave_interval":   "1",
-		"max_queued_messages": "100000",
-		"max_packet_size":     "1048576",
-		"log_dest":            "stderr",
+		"log_dest":             "stderr",
 	}
 	maps.Copy(settings, o.Settings)
 	var text strings.Builder
@@ -118,8 +117,8 @@ func Mosquitto(t testing.TB) string {
 	return sharedFor(t, KindMosquitto)
 }
 
-// StartMosquitto starts a server for this test only. It writes its state every
-// second, and when Stop ends it.
+// StartMosquitto starts a server for this test only. Stop and Restart save its
+// state, and Kill loses it. The setting "persistence": "false" makes it save nothing.
 func StartMosquitto(t testing.TB, o Options) *Server {
 	t.Helper()
 	return startFor(t, KindMosquitto, o)

@@ -38,7 +38,7 @@ var matrixBrokers = []matrixBroker{
 	// RabbitMQ 3.10 can lose a quorum queue that was created just before a kill.
 	{name: "RabbitMQ", shared: servers.RabbitMQ, start: servers.StartRabbitMQ, down: (*servers.Server).Stop, cuts: 3},
 	{name: "Redis", shared: servers.Redis, start: servers.StartRedis, down: kill, cuts: 3},
-	// Mosquitto writes its file every second, and when it is stopped.
+	// Mosquitto saves its state when it is stopped.
 	{name: "MQTT", shared: servers.Mosquitto, start: servers.StartMosquitto, down: (*servers.Server).Stop, cuts: 3},
 	// A restarted ElasticMQ answers before it has loaded its queues, and says
 	// that there are none.
