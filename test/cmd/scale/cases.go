@@ -30,13 +30,16 @@ var cases = []benchCase{
 	{"dead", "a count of no dead messages, among many held ones", deadTrials},
 }
 
+// allCases also has those that run only if they are named.
+var allCases = slices.Concat(cases, []benchCase{overloadCase})
+
 func findCases(names string) (found []benchCase, err error) {
 	for name := range strings.SplitSeq(names, ",") {
-		i := slices.IndexFunc(cases, func(c benchCase) bool { return c.name == name })
+		i := slices.IndexFunc(allCases, func(c benchCase) bool { return c.name == name })
 		if i < 0 {
 			return nil, fmt.Errorf("there is no case %q", name)
 		}
-		found = append(found, cases[i])
+		found = append(found, allCases[i])
 	}
 	return found, nil
 }

@@ -94,12 +94,17 @@ func shorten(text string) string {
 }
 
 // residentMB returns the memory of a process, without its program's code. Only Linux tells it.
-func residentMB(pid int) string {
+func residentMB(pid int) string { return memoryOf(pid, "RssAnon:", 1000) }
+
+// peakMiB returns the most memory that a process has had, with its program's code.
+func peakMiB(pid int) string { return memoryOf(pid, "VmHWM:", 1024) }
+
+func memoryOf(pid int, field string, kBPerUnit int) string {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // without it, the scan fails
-	_, rest, _ := strings.Cut(string(status), "RssAnon:")
+	_, rest, _ := strings.Cut(string(status), field)
 	var kB int
 	if _, err := fmt.Sscan(rest, &kB); err != nil {
 		return "unknown"
 	}
-	return fmt.Sprint(kB / 1000)
+	return fmt.Sprint(kB / kBPerUnit)
 }

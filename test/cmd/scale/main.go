@@ -28,10 +28,12 @@ type options struct {
 	only          *regexp.Regexp
 	top, parallel int
 	scale         float64
+	fsync         bool
 }
 
 func main() {
 	subprocess.Role(replicaRole, runReplica)
+	subprocess.Role(overloadedRole, runOverloaded)
 	os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
 }
 
@@ -102,7 +104,7 @@ func parse(args []string, help io.Writer) (options, error) {
 	o := options{cases: cases, only: regexp.MustCompile("")}
 	flags := flag.NewFlagSet("scale", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
-	flags.Func("cases", "comma-separated `names` of cases (default all)", func(names string) (err error) {
+	flags.Func("cases", "comma-separated `names` of cases (default all but overload)", func(names string) (err error) {
 		o.cases, err = findCases(names)
 		return err
 	})
@@ -112,6 +114,7 @@ func parse(args []string, help io.Writer) (options, error) {
 	})
 	flags.IntVar(&o.top, "top", 0, "list so many of PostgreSQL's statements for each row, by calls and by buffers")
 	flags.IntVar(&o.parallel, "parallel", 8, "how many rows of a case are measured at a time")
+	flags.BoolVar(&o.fsync, "fsync", false, "make commits durable, as in production")
 	flags.Float64Var(&o.scale, "scale", 1, "multiplies all durations and the sizes of tables")
 
 	switch err := flags.Parse(args); {
@@ -132,7 +135,7 @@ func parse(args []string, help io.Writer) (options, error) {
 
 func printHelp(out io.Writer, flags *flag.FlagSet) {
 	text := "scale measures a wide service and large tables, on database servers of its own.\n\nCases:\n"
-	for _, c := range cases {
+	for _, c := range allCases {
 		text += fmt.Sprintf("    %-9s %s\n", c.name, c.about)
 	}
 	_, _ = io.WriteString(out, text+"\nFlags:\n") // a failed write can't be reported

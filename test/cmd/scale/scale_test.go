@@ -15,6 +15,7 @@ import (
 
 func TestMain(m *testing.M) {
 	subprocess.Role(replicaRole, runReplica)
+	subprocess.Role(overloadedRole, runOverloaded)
 	os.Exit(servers.Main(m))
 }
 
@@ -42,6 +43,13 @@ func TestOneRowIsMeasured(t *testing.T) {
 	}
 	if _, rest, _ := strings.Cut(out, "rest, by calls"); rest == "" || strings.Contains(rest, "MAX(w.message_id)") {
 		t.Errorf("want no pass after the restart, got:\n%s", rest)
+	}
+}
+
+func TestOverloadIsMeasured(t *testing.T) {
+	out := tinyRun(t, "--cases", "overload", "--only", "HTTP keys, 15 ms")
+	if !regexp.MustCompile(`15 ms \| [1-9]\d* \|.* s \| 0 \| 0 \|`).MatchString(out) {
+		t.Errorf("want a best rate, and nothing lost or doubled, got:\n%s", out)
 	}
 }
 

@@ -62,7 +62,7 @@ func (s *site) open() {
 	if s.store == mariaDBStore {
 		kind, uncounted, settings = servers.KindMariaDB, "", nil
 	}
-	server, err := servers.Start(s.ctx, kind, servers.Options{Settings: settings})
+	server, err := servers.Start(s.ctx, kind, servers.Options{Settings: settings, Fsync: s.options.fsync})
 	s.check(err)
 	s.Cleanup(func() { s.fail(server.Close()) })
 	s.url = server.URL()
