@@ -34,14 +34,34 @@ func parseAddress(text string) address {
 // String returns ACCOUNT/NAME, or only the name.
 func (a address) String() string { return strings.TrimPrefix(a.account+"/"+a.name, "/") }
 
-// awsEndpoint matches the hosts of SQS, such as sqs.eu-central-1.amazonaws.com, those of its VPC
-// endpoints, and the older eu-central-1.queue.amazonaws.com. One of its groups is the region.
-var awsEndpoint = regexp.MustCompile(`(?:^|\.)(?:sqs(?:-fips)?\.([a-z0-9-]+)(?:\.vpce)?|([a-z0-9-]+)\.queue)\.(?:amazonaws\.com(?:\.cn)?|api\.aws)$`)
+// awsDomains has the domains of all partitions of AWS, each followed by its dual-stack domain. They
+// are those of the SDK's endpoint rules.
+var awsDomains = []string{
+	"amazonaws.com", "api.aws", // also GovCloud
+	"amazonaws.com.cn", "api.amazonwebservices.com.cn",
+	"amazonaws.eu", "api.amazonwebservices.eu",
+	"c2s.ic.gov", "api.aws.ic.gov",
+	"sc2s.sgov.gov", "api.aws.scloud",
+	"cloud.adc-e.uk", "api.cloud-aws.adc-e.uk",
+	"csp.hci.ic.gov", "api.aws.hci.ic.gov",
+}
 
-// regionOf returns the region in the name of a host of SQS, or "" for any other host.
+// awsEndpoint matches a host of SQS without its domain, such as sqs.eu-central-1, those of VPC
+// endpoints, and the older eu-central-1.queue. One of its groups is the region.
+var awsEndpoint = regexp.MustCompile(`(?:^|\.)(?:sqs(?:-fips)?\.([a-z0-9-]+)(?:\.vpce)?|([a-z0-9-]+)\.queue)$`)
+
+// regionOf returns the region of a host of SQS, or "" for any other host.
 func regionOf(host string) string {
-	if found := awsEndpoint.FindStringSubmatch(strings.ToLower(host)); found != nil {
-		return found[1] + found[2]
+	host = strings.TrimSuffix(strings.ToLower(host), ".")
+	if host == "queue.amazonaws.com" { // the oldest host has no region in its name
+		return "us-east-1"
+	}
+
+	for _, domain := range awsDomains {
+		name, inDomain := strings.CutSuffix(host, "."+domain)
+		if found := awsEndpoint.FindStringSubmatch(name); inDomain && found != nil {
+			return found[1] + found[2]
+		}
 	}
 	return ""
 }

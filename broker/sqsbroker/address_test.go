@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/sqs"
+
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 )
@@ -112,6 +115,39 @@ func TestNobodyIsAdvisedToCreateAQueueOfAnotherAccount(t *testing.T) {
 	}
 	if s.calls["CreateQueue"] > 0 {
 		t.Error("EnsureQueue has tried to create the queue")
+	}
+}
+
+// The SDK's own rules give the hosts. They are only compared, and never contacted.
+func TestAQueueOfAnotherRegionIsRefusedOnEveryHost(t *testing.T) {
+	regions := map[string]string{
+		"queue.amazonaws.com":                                     "us-east-1",
+		"Queue.AmazonAWS.com.:443":                                "us-east-1",
+		"eu-west-1.queue.amazonaws.com":                           "eu-west-1",
+		"cn-north-1.queue.amazonaws.com.cn":                       "cn-north-1",
+		"vpce-0a1-b2-eu-west-1a.sqs.eu-west-1.vpce.amazonaws.com": "eu-west-1",
+		"vpce-0a1-b2.sqs-fips.us-east-2.vpce.api.aws":             "us-east-2",
+		"vpce-0a1-b2.sqs.cn-north-1.vpce.amazonaws.com.cn":        "cn-north-1",
+	}
+	oneOfEachPartition := []string{"us-east-1", "cn-north-1", "us-gov-west-1", "eusc-de-east-1", "us-iso-east-1", "us-isob-east-1", "eu-isoe-west-1", "us-isof-south-1"}
+	for _, region := range oneOfEachPartition {
+		for variant := range 4 {
+			parameters := sqs.EndpointParameters{Region: &region, UseFIPS: aws.Bool(variant&1 != 0), UseDualStack: aws.Bool(variant&2 != 0)}
+			endpoint, err := sqs.NewDefaultEndpointResolverV2().ResolveEndpoint(t.Context(), parameters)
+			if err != nil {
+				t.Fatal(err)
+			}
+			regions[endpoint.URI.Host] = region
+		}
+	}
+
+	_, local := newPartnerService(t)
+	client := sqs.New(clientOf(&httptest.Server{URL: "http://" + local}).Options(), func(o *sqs.Options) { o.Region = "eu-north-1" })
+	for host, region := range regions {
+		_, err := NewSource(t.Context(), client, SourceConfig{Queue: "https://" + host + "/" + partner + "/orders"})
+		if !errors.Is(err, errRegion) || !strings.Contains(err.Error(), "region="+region) {
+			t.Errorf("%s: %v; want a refusal that names %s", host, err, region)
+		}
 	}
 }
 
