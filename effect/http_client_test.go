@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 )
 
@@ -160,5 +161,20 @@ func TestHTTPClientSendsOnceIfATransportAddsTheKey(t *testing.T) {
 	}
 	if done := server.done.Load(); done != posts || kindOf(err) != "unclear" {
 		t.Errorf("%d calls were carried out %d times, and the last one is %q", posts, done, kindOf(err))
+	}
+}
+
+// A lostAnswer is a protocol that reports no connections, and may have done the work.
+type lostAnswer struct{}
+
+func (lostAnswer) RoundTrip(*http.Request) (*http.Response, error) { return nil, io.ErrUnexpectedEOF }
+
+func TestAFailureOfARegisteredProtocolIsUnclear(t *testing.T) {
+	transport := &http.Transport{}
+	transport.RegisterProtocol("unix", lostAnswer{})
+
+	_, err := post(t.Context(), effect.HTTPClient(&http.Client{Transport: transport}), "unix://payments/charge", "order")
+	if !errors.Is(err, io.ErrUnexpectedEOF) || yekbar.IsPermanent(err) || effect.IsNotDone(err) {
+		t.Errorf("the error is %v; want that it is neither permanent nor one of NotDone", err)
 	}
 }

@@ -11,8 +11,8 @@ import (
 // A Transport sends requests through Base, or through a copy of Base. All Transports with the same
 // Base share their connections.
 type Transport struct {
-	// Base is used as it is unless it is an *http.Transport. Nil is http.DefaultTransport, as it
-	// is at the time of each request.
+	// Base is used as it is unless it is [Standard]. Nil is http.DefaultTransport, as it is at the
+	// time of each request.
 	Base http.RoundTripper
 }
 
@@ -25,8 +25,8 @@ func (t Transport) base() http.RoundTripper {
 
 // RoundTrip implements http.RoundTripper. It passes each request on exactly once.
 func (t Transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	base, isStandard := t.base().(*http.Transport)
-	if !isStandard || r.URL == nil {
+	base, isStandard := Standard(t.base(), r)
+	if !isStandard {
 		return t.base().RoundTrip(r)
 	}
 
@@ -61,14 +61,25 @@ func (t Transport) CloseIdleConnections() {
 	}
 }
 
-// Clone is t.Clone, except that the copy speaks HTTP/2 if t does. The plain copy of a zero Transport
-// offers HTTP/2 to the server, and then speaks HTTP/1.
+// Clone is t.Clone, except that the copy speaks HTTP/2 if t does, over connections of its own. The
+// plain copy of a zero Transport offers HTTP/2 to the server, and then speaks HTTP/1.
 func Clone(t *http.Transport) *http.Transport {
 	clone := t.Clone()
 	if config := clone.TLSClientConfig; config != nil {
 		config.NextProtos = slices.Clone(config.NextProtos) // net/http edits this list in place
 		if slices.Contains(config.NextProtos, "h2") {
 			clone.ForceAttemptHTTP2 = true
+		}
+	}
+
+	// After http2.ConfigureTransport of golang.org/x/net, this function leads to the connections of
+	// t. Without it, net/http installs its own HTTP/2.
+	if clone.TLSNextProto["h2"] != nil {
+		delete(clone.TLSNextProto, "h2")
+		if clone.Protocols == nil {
+			clone.Protocols = new(http.Protocols)
+			clone.Protocols.SetHTTP1(true)
+			clone.Protocols.SetHTTP2(true)
 		}
 	}
 	return clone

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -166,6 +167,55 @@ func TestTheDefaultTransportIsFollowedAndNotTrustedAfterARest(t *testing.T) {
 		wait.For(l.Context(), 11*time.Second)
 		l.want("failed requests after the rest", l.post(16, 0), 0)
 	})
+}
+
+// A copy of a transport lacks its registered protocols.
+func TestARegisteredProtocolKeepsItsRequests(t *testing.T) {
+	for _, scheme := range []string{"unix", "http", "https"} {
+		synctest.Test(t, func(t *testing.T) {
+			host := memhost.Start(t, func(http.ResponseWriter, *http.Request) { wait.For(t.Context(), 5*time.Second) })
+			base := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }}
+			base.RegisterProtocol(scheme, withScheme{"http", host.Transport(1)})
+
+			l := &lab{T: t, transport: withScheme{scheme, httppool.Transport{Base: base}}}
+			l.want("failed requests for "+scheme, l.post(4, 2*time.Second), 0)
+		})
+	}
+}
+
+// withScheme passes requests on with another scheme.
+type withScheme struct {
+	scheme string
+	next   http.RoundTripper
+}
+
+func (w withScheme) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	r.URL.Scheme = w.scheme
+	return w.next.RoundTrip(r)
+}
+
+// http2.ConfigureTransport of golang.org/x/net sets TLSNextProto, with functions that lead to one
+// pool of connections. This test takes such functions from another transport.
+func TestTheCopyOfAConfiguredTransportHasItsOwnConnections(t *testing.T) {
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Proto, " ", r.RemoteAddr) }))
+	server.EnableHTTP2 = true
+	server.StartTLS()
+	defer server.Close()
+
+	ask := func(transport *http.Transport) string {
+		t.Cleanup(transport.CloseIdleConnections)
+		response := must.Get(transport.RoundTrip(must.Get(http.NewRequestWithContext(t.Context(), http.MethodGet, server.URL, nil))))
+		defer response.Body.Close()
+		return string(must.Get(io.ReadAll(response.Body)))
+	}
+	owner := server.Client().Transport.(*http.Transport)
+	first := ask(owner)
+
+	configured := &http.Transport{TLSClientConfig: owner.TLSClientConfig, TLSNextProto: owner.TLSNextProto}
+	if second := ask(httppool.Clone(configured)); second == first || !strings.HasPrefix(second, "HTTP/2.0") {
+		t.Errorf("the transport has used %s, and its copy %s; want HTTP/2 on another connection", first, second)
+	}
 }
 
 func TestTheCopyOfAZeroTransportSpeaksHTTP2(t *testing.T) {
