@@ -99,6 +99,10 @@ type PublisherConfig struct {
 	// MaxSize is the largest payload in bytes; default: the server's limit
 	// (proto-max-bulk-len), or Redis' default of 512 MB if the server does not tell it.
 	MaxSize int
+	// AllowVolatile accepts a server with neither a log (appendonly) nor a replica. By default
+	// NewPublisher refuses it, because its crash loses messages that it has confirmed. A server that
+	// refuses the command INFO is always accepted.
+	AllowVolatile bool
 }
 
 // Validate returns all problems of the configuration, joined.

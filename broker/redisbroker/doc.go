@@ -32,14 +32,14 @@
 //
 // A source also has lease (30s), id_field, remove_consumers (10m) and ensure (false: the
 // group must exist). With ensure=true, start (0) says where a new group starts. A publisher
-// also has max_len (0: never trim), create_streams (false) and max_size. These options are
-// fields of SourceConfig and PublisherConfig.
+// also has max_len (0: never trim), create_streams (false), max_size and allow_volatile (false).
+// These options are fields of SourceConfig and PublisherConfig.
 //
 // A password file is read again for each connection. The user needs these commands, the
 // first ones on the stream's key: XADD, XREADGROUP, XGROUP, XINFO, XPENDING, XCLAIM,
 // XRANGE, XREVRANGE, XACK, EXISTS, EVALSHA and EVAL. It works without all others. CONFIG GET
 // makes MaxSize the server's limit. Source.Risks uses INFO and PTTL, and Source.QueueIDs
-// uses INFO.
+// and NewPublisher use INFO.
 //
 // # Message IDs
 //
@@ -92,8 +92,9 @@
 // 6.2 does not count entries. There, Risks can mostly say only that some may be lost, and it
 // misses XDEL, and trimming before the group's first read.
 //
-// If the server restarts without appendonly yes, it loses the stream and the group. With
-// appendfsync everysec it loses the last second if its machine fails. If only its process
+// If the server restarts without appendonly yes, it loses the stream and the group. So a
+// publisher refuses a server that has neither this log nor a replica. With
+// appendfsync everysec the server loses the last second if its machine fails. If only its process
 // is killed, it can lose up to two seconds, because it also answers while it waits for a
 // slow disk. Acknowledgements are lost as well. Acknowledged messages then come again, and
 // the claims make them duplicates. Published messages are lost, and the outbox's relay can't

@@ -91,6 +91,7 @@ func OpenPublisher(ctx context.Context, rawURL string) (*Publisher, error) {
 		MaxLen:        int64(u.Int("max_len", 0)),
 		CreateStreams: u.Bool("create_streams", false),
 		MaxSize:       int(u.Size("max_size", 0)),
+		AllowVolatile: u.Bool("allow_volatile", false),
 	}
 
 	client, err := open(u, c.Validate)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -32,13 +31,16 @@ func serverInfo(ctx context.Context, c redis.UniversalClient, stream string) (ma
 	if !ok {
 		return nil, fmt.Errorf("%w: %T, want a text", errReply, reply)
 	}
+	return parseInfo(text), nil
+}
 
+func parseInfo(text string) map[string]string {
 	info := map[string]string{}
 	for line := range strings.Lines(text) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
 		info[name] = value
 	}
-	return info, nil
+	return info
 }
 
 // tooOld returns an error that names the server's version, if the server has refused a
@@ -61,39 +63,40 @@ func tooOld(ctx context.Context, c redis.UniversalClient, stream string, refused
 	return fmt.Errorf("the server is Redis %s, and 6.2 or later is needed: upgrade it (%w)", info["redis_version"], refused)
 }
 
-// readMaxValue returns the longest value that the server accepts. Each server of a cluster
-// may get a stream, so there it is the smallest limit of those that answer.
-func readMaxValue(ctx context.Context, client redis.UniversalClient) (int, error) {
+// askEachServer returns the answers of all servers that answer, because each server of a cluster
+// may get a stream. It fails if none does.
+func askEachServer[T any](ctx context.Context, client redis.UniversalClient, ask func(context.Context, redis.UniversalClient) (T, error)) ([]T, error) {
+	ctx, cancel := limitConnecting(ctx, client)
+	defer cancel()
+
 	shards, ok := client.(interface {
 		ForEachShard(context.Context, func(context.Context, *redis.Client) error) error
 	})
 	if !ok {
-		return readServerMaxValue(ctx, client)
+		answer, err := ask(ctx, client)
+		return []T{answer}, err
 	}
 
 	var mu sync.Mutex
-	var limits []int
+	var answers []T
 	err := shards.ForEachShard(ctx, func(ctx context.Context, server *redis.Client) error {
-		n, err := readServerMaxValue(ctx, server)
+		answer, err := ask(ctx, server)
 		mu.Lock()
 		defer mu.Unlock()
 		if err == nil {
-			limits = append(limits, n)
+			answers = append(answers, answer)
 		}
 		return err
 	})
-	if len(limits) == 0 {
-		return 0, errors.Join(errors.New("no server answers"), err)
+	if len(answers) == 0 {
+		return nil, errors.Join(errors.New("no server answers"), err)
 	}
-	return slices.Min(limits), nil
+	return answers, nil
 }
 
-// readServerMaxValue asks one server. Hosted servers often refuse the command CONFIG; then
-// it returns Redis' default.
-func readServerMaxValue(ctx context.Context, client redis.UniversalClient) (int, error) {
-	ctx, cancel := limitConnecting(ctx, client)
-	defer cancel()
-
+// readMaxValue returns the longest value that a server accepts. Hosted servers often refuse the
+// command CONFIG; then it returns Redis' default.
+func readMaxValue(ctx context.Context, client redis.UniversalClient) (int, error) {
 	values, err := client.ConfigGet(ctx, "proto-max-bulk-len").Result()
 	if err != nil && meaningOf(err) == outage {
 		return 0, err

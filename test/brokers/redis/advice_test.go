@@ -221,8 +221,18 @@ func TestAdvice(t *testing.T) {
 			Follow: func(s *site) { s.do("CONFIG", "SET", "maxmemory-policy", "noeviction") },
 		},
 		{
-			Name:   "the server keeps no log",
+			Name:   "the publisher's server keeps no log",
 			Cause:  func(s *site) { s.ownServer(map[string]string{"appendonly": "no"}) },
+			In:     brokeradvice.Refusal,
+			Says:   "neither a log nor a replica",
+			Follow: func(s *site) { s.do(s.Cut(`run (CONFIG [^,]*)`)...) },
+		},
+		{
+			Name: "the server keeps no log",
+			Cause: func(s *site) {
+				s.ownServer(map[string]string{"appendonly": "no"})
+				s.PublisherURL += "&allow_volatile=true"
+			},
 			In:     brokeradvice.Warning,
 			Says:   "(appendonly no)",
 			Follow: func(s *site) { s.do(s.Cut(`run (CONFIG [^,]*)`)...) },

@@ -56,6 +56,7 @@ func openForeignRedis(ctx context.Context, f *Foreign, run string) (err error) {
 		return fmt.Errorf("stream %s: %w", f.Topic, err)
 	}
 
+	config.AllowVolatile = true // the messages of a run need not outlast the server
 	if q.publisher, err = redisbroker.NewPublisher(ctx, q.client, config); err != nil {
 		return err
 	}

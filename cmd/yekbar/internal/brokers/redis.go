@@ -46,12 +46,15 @@ func makeRedisQueue(ctx context.Context, u *brokerurl.URL, run Run) (_ *Queue, e
 	if err := client.Expire(ctx, stream, run.Leftover).Err(); err != nil {
 		return nil, fmt.Errorf("stream %s: %w", stream, err)
 	}
-	publisher, err := redisbroker.NewPublisher(ctx, client, redisbroker.PublisherConfig{})
+
+	// The messages of a demo need not outlast the server.
+	publisher, err := redisbroker.NewPublisher(ctx, client, redisbroker.PublisherConfig{AllowVolatile: true})
 	if err != nil {
 		return nil, err
 	}
 	return &Queue{
-		Topic: stream, Publisher: publisher, PublisherURL: u.Raw(), Targets: hosts[:1], Undecodable: makeUndecodable("content-type"),
+		Topic: stream, Publisher: publisher, PublisherURL: withOptions(u.Raw(), "allow_volatile", "true"),
+		Targets: hosts[:1], Undecodable: makeUndecodable("content-type"),
 		Source: func(_ int, via []string) (string, string) {
 			return withOptions(withPath(through(u, via), stream, run.Group), "lease", run.Lease.String()), ""
 		},
