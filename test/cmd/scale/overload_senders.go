@@ -51,8 +51,12 @@ type httpSender struct {
 
 type connection struct {
 	*net.TCPConn
-	answers *bufio.Reader
+	answers   *bufio.Reader
+	idleSince time.Time
 }
+
+// longestIdle is well below the time after which the service closes an idle connection.
+const longestIdle = 5 * time.Second
 
 func (s *site) newHTTPSender(address string, patience time.Duration) *httpSender {
 	h := &httpSender{address: address, patience: patience, idle: make(chan *connection, 1000)}
@@ -85,21 +89,34 @@ func (h *httpSender) send(number int) answer {
 }
 
 func (h *httpSender) connect(deadline time.Time) (*connection, error) {
-	select {
-	case c := <-h.idle:
+	if c := h.takeIdle(); c != nil {
 		return c, nil
-	default:
 	}
 
 	conn, err := (&net.Dialer{Deadline: deadline}).Dial("tcp", h.address)
 	if err != nil {
 		return nil, err
 	}
-	return &connection{conn.(*net.TCPConn), bufio.NewReaderSize(conn, 512)}, nil
+	return &connection{TCPConn: conn.(*net.TCPConn), answers: bufio.NewReaderSize(conn, 512)}, nil
+}
+
+func (h *httpSender) takeIdle() *connection {
+	for {
+		select {
+		case c := <-h.idle:
+			if time.Since(c.idleSince) < longestIdle {
+				return c
+			}
+			c.hangUp()
+		default:
+			return nil
+		}
+	}
 }
 
 func (h *httpSender) putBack(c *connection, closedByServer bool) {
 	if !closedByServer {
+		c.idleSince = time.Now()
 		select {
 		case h.idle <- c:
 			return
