@@ -172,12 +172,13 @@ func newFlow(a *operate.Activity, all ...*operate.Series) (f flow, from time.Tim
 
 	for i := first; i < steps; i++ {
 		var applied, duplicates, failed, died, lag float64
-		known := false
+		var known, hasLag bool
 		for _, s := range all {
 			p := s.Points[i]
 			failed += float64(p.Failed) / minutes
 			died += float64(p.Died) / minutes
 			lag = max(lag, p.Lag.Seconds())
+			hasLag = hasLag || p.HasLag
 
 			// The last step is not over, so its totals would look like a drop. The present rates
 			// take their place.
@@ -186,6 +187,7 @@ func newFlow(a *operate.Activity, all ...*operate.Series) (f flow, from time.Tim
 				applied += s.PerMinute
 				duplicates += s.DuplicatesPerMinute
 				lag = max(lag, s.Lag.Seconds())
+				hasLag = hasLag || s.HasLag
 			} else {
 				known = known || p.Known
 				applied += float64(p.Applied) / minutes
@@ -196,6 +198,8 @@ func newFlow(a *operate.Activity, all ...*operate.Series) (f flow, from time.Tim
 		if !known {
 			applied = math.NaN()
 			duplicates = math.NaN()
+		}
+		if !hasLag {
 			lag = math.NaN()
 		}
 		f.applied = append(f.applied, applied)

@@ -77,7 +77,9 @@ func (t *Telemetry) Watch(w *worker.Worker, attributes ...attribute.KeyValue) (s
 		report(heldEstimated, oneIf(s.Estimated))
 		report(openLosses, float64(s.OpenLosses))
 		report(workerHealthy, oneIf(w.Health() == nil))
-		report(workerLag, s.Lag.Seconds())
+		if s.HasLag {
+			report(workerLag, s.Lag.Seconds())
+		}
 		report(workerHeld, float64(s.Held))
 		report(pruneBehind, s.PruneBehind.Seconds())
 		report(workerWarnings, float64(len(w.Warnings())))

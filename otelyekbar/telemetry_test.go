@@ -222,3 +222,19 @@ func TestWatchAllTellsWorkersOfOneNameApart(t *testing.T) {
 		t.Errorf("%d workers are reported, and %d after stop (%v); want 2 and 0", before, after, err)
 	}
 }
+
+func TestAnUnknownLagIsNotReported(t *testing.T) {
+	r := record(otelyekbar.Config{})
+	charge := must(effect.New("charge", memstore.New(), effect.HTTP{}.Do, nil, effect.Config{}))
+	must(r.Watch(must(charge.Worker(worker.Config{}))))
+
+	var all metricdata.ResourceMetrics
+	must(0, r.metrics.Collect(t.Context(), &all))
+	reported := map[string]bool{}
+	for _, m := range all.ScopeMetrics[0].Metrics {
+		reported[m.Name] = true
+	}
+	if reported["yekbar.worker.lag"] || !reported["yekbar.worker.healthy"] {
+		t.Errorf("a worker without a delivery reports %v, want its health and no lag", reported)
+	}
+}

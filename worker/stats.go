@@ -46,8 +46,10 @@ type Stats struct {
 	PruneBehind time.Duration
 
 	// Lag is the age of the last delivery: the time since the broker received
-	// its message. 0 if the broker doesn't say.
-	Lag time.Duration
+	// its message. Without HasLag it is unknown: no delivery has come yet, or the
+	// broker doesn't say, as with MQTT.
+	Lag    time.Duration
+	HasLag bool
 
 	// Reasons counts the consumer's parked and dead messages, by all workers,
 	// for each Reason constant. It is at most 30 s old.
@@ -112,6 +114,7 @@ func (w *Worker) Stats() Stats {
 		Batch:       w.batchSize.Now(),
 		PruneBehind: w.chores.pruning.Behind(),
 		Lag:         time.Duration(w.chores.figures.deliveryAge.Load()),
+		HasLag:      w.chores.figures.hasDeliveryAge.Load(),
 		OpenLosses:  w.chores.lost.Count(),
 		Running:     started && !w.stopped(),
 		Paused:      w.pauseCause(),

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -55,6 +57,68 @@ func TestStatsOfHeldMessages(t *testing.T) {
 		}
 		if err := p.stop(); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+// An agelessDelivery doesn't tell when the broker received it.
+type agelessDelivery struct{ broker.Delivery }
+
+// An agelessSource tells the age of only those messages that have a payload.
+type agelessSource struct{ broker.Source }
+
+func (agelessSource) Unwrap() any { return nil }
+
+func (s agelessSource) Receive(ctx context.Context, limit int) ([]broker.Delivery, error) {
+	ds, err := s.Source.Receive(ctx, limit)
+	for i, d := range ds {
+		if m, _ := d.Message(); len(m.Payload) == 0 {
+			ds[i] = agelessDelivery{d}
+		}
+	}
+	return ds, err
+}
+
+func TestAnUnknownLagIsNotZero(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBroker(t)
+		store := memstore.New()
+		consumer := must.Get(yekbar.NewConsumer("inventory", store, doNothing, yekbar.Config{}))
+		w, stop := startWorker(t, agelessSource{b.Source(topic)}, consumer, worker.Config{})
+		defer func() { must.Succeed(t, stop()) }()
+
+		wantLag := func(when string, want bool) {
+			t.Helper()
+			runFor(time.Minute)
+			stored := must.Get(store.LastMinutes(t.Context(), time.Minute, time.Time{}))[0]
+			if got := w.Stats().HasLag; got != want || stored.HasLag != want {
+				t.Errorf("%s: HasLag is %v in Stats and %v in the database, want %v", when, got, stored.HasLag, want)
+			}
+		}
+		wantLag("before the first message", false)
+		publish(t, b, &yekbar.Message{ID: "m-1", Payload: []byte("dated")})
+		wantLag("after a message with an age", true)
+		publish(t, b, &yekbar.Message{ID: "m-2"})
+		wantLag("after a message without an age", false)
+	})
+}
+
+func TestTheLagIncludesMessagesThatWereParkedBeforeTheyRan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := memstore.New()
+		consumer := must.Get(yekbar.NewConsumer("inventory", store, untilCancelled, yekbar.Config{Timeout: time.Minute}))
+		must.Get(store.Hold(t.Context(), &yekbar.HeldMessage{
+			Consumer: "inventory", MessageID: "m-1", Message: yekbar.Message{ID: "m-1"},
+			State: yekbar.StateParked, Reason: yekbar.ReasonNearLimit,
+		}))
+		sleep(time.Hour)
+
+		_, stop := startWorker(t, newBroker(t).Source(topic), consumer, worker.Config{})
+		defer func() { must.Succeed(t, stop()) }()
+		runFor(20 * time.Second)
+		stored := must.Get(store.LastMinutes(t.Context(), time.Minute, time.Time{}))[0]
+		if !stored.HasLag || stored.Lag < time.Hour {
+			t.Errorf("the lag is %v (known: %v), want an hour", stored.Lag, stored.HasLag)
 		}
 	})
 }

@@ -29,7 +29,7 @@ func (statusCommand) Help() string {
 
 Workers write the last three every 15 seconds. "-" means that none tells the figure: workers of earlier releases don't, nor do those with Config.NoMinutes. The running releases and the problems of UNHEALTHY workers follow the name.
 
-The lag of an effect is the time since it was planned. An idle worker has lag 0. A paused one without messages can't see the broker's backlog, so its lag is unknown.
+The lag of an effect is the time since it was planned. An idle worker has lag 0. A paused one without messages can't see the broker's backlog, so its lag is unknown. So is the lag on a broker that doesn't tell the age of its messages, such as MQTT, except while messages that were parked before they ran are waiting.
 
 With a consumer's name, its workers are listed. A stopped worker has ended cleanly. A silent one has written nothing for a minute: it was killed, ended with a stuck handler, or can't reach the database. Once another worker has started, 20 seconds are enough, or that its process on this machine is gone. A kill loses up to 15 seconds of counts. An httpkey handler without Run is idle after a minute without requests.
 

@@ -90,7 +90,7 @@ func (s *Store) SumMinutes(ctx context.Context, width time.Duration, from time.T
 		k := minuteKey{minute: r.Minute.Unix(), consumer: r.Consumer}
 		sum := sums[k]
 		sums[k] = yekbar.WorkerMinute{
-			Minute: r.Minute, Consumer: r.Consumer, MaxLag: max(sum.MaxLag, r.MaxLag),
+			Minute: r.Minute, Consumer: r.Consumer, MaxLag: max(sum.MaxLag, r.MaxLag), HasLag: sum.HasLag || r.HasLag,
 			Applied: sum.Applied + r.Applied, Duplicates: sum.Duplicates + r.Duplicates, Failed: sum.Failed + r.Failed, Died: sum.Died + r.Died,
 		}
 	}
