@@ -50,6 +50,10 @@ func (a *attempt) onlyParks() bool { return a.nearLimit && a.w.parksOverdue() }
 // admit puts the jobs that the consumer gets into a.tried, and reports whether to call it. The
 // other jobs return to the queue, unless check decides otherwise.
 func (a *attempt) admit() bool {
+	if a.together {
+		return a.parkTogether()
+	}
+
 	jobs := a.jobs
 	if a.probing {
 		jobs = jobs[:1]
@@ -103,6 +107,11 @@ func (a *attempt) check(j *job) (result jobResult, decided bool) {
 	w := a.w
 	ctx := a.ctx
 
+	// A job may become overdue just as its attempt begins. Parking it here would occupy a handler.
+	if j.isOverdue() && !a.nearLimit {
+		return backToQueue, true
+	}
+
 	// After a rename, nothing should be stored under the former name. The exception is a message
 	// that the broker won't deliver again. It is parked, and moves to the new name later, because
 	// out of order is better than lost.
@@ -146,9 +155,9 @@ func (a *attempt) check(j *job) (result jobResult, decided bool) {
 		return jobResult{}, false
 	}
 
-	// Jobs may have become overdue while this one waited for its connection. They need it first.
-	overdueWait := w.parksOverdue() && w.queue.isStoring()
-	if w.operatorPause.IsPaused() || overdueWait {
+	// Jobs near the limit may have come while this one waited for its connection. They need it first.
+	mustGiveWay := w.parksOverdue() && w.queue.isHalting()
+	if w.operatorPause.IsPaused() || mustGiveWay {
 		return backToQueue, true
 	}
 	if result, decided := w.parkBehindKey(ctx, j); decided {

@@ -16,7 +16,8 @@ import (
 // So the worker receives all messages of such a source at once, and keeps each one until the
 // database has it, even after its lease has ended. A message is overdue if it can't wait for a
 // handler any longer. The worker then treats it like a message near a delivery limit: it parks the
-// message, due at once, and acknowledges it. See delivery_limit.go.
+// message, due at once, and acknowledges it. But handlers go on meanwhile. See delivery_limit.go
+// and overdue_together.go.
 //
 // The lease is longer than a handler may take. The spare time has three equal parts:
 //
@@ -27,13 +28,13 @@ const (
 	// findOverdueEvery is the pause between two looks for overdue jobs.
 	findOverdueEvery = 50 * time.Millisecond
 
-	// overdueAtOnce is how many overdue jobs are parked at the same time. A job may have to wait
-	// for a copy in flight, which must not hold up all others.
+	// overdueAtOnce is how many goroutines park overdue jobs. A job that is stored alone may have to
+	// wait for a copy in flight, which must not hold up all others.
 	overdueAtOnce = 4
 )
 
 // lockedBackoff is the pause between the tries to park an overdue job whose claim is locked. A
-// stuck handler can keep that lock for long, and no handler begins during a try.
+// stuck handler can keep that lock for long, and each try occupies a connection.
 var lockedBackoff = yekbar.Backoff{Min: inFlightPause, Max: 30 * time.Second}
 
 // parksOverdue reports whether the worker parks the messages whose sender would give them up.
@@ -120,13 +121,17 @@ func (q *queue) makeOverdue(j *job) []*job {
 		jobs = slices.Clone(q.lines[j.key][:i+1])
 	}
 
-	out := q.storeFirst(jobs)
+	markOverdue(jobs)
+	return q.storeFirst(jobs)
+}
+
+// markOverdue ends the wait of those jobs whose sender gives up. It needs the queue's lock.
+func markOverdue(jobs []*job) {
 	for _, j := range jobs {
 		if j.kept.Load() && !j.isOverdue() {
 			close(j.overdue)
 		}
 	}
-	return out
 }
 
 // isOverdue reports whether the job must be parked at once, because its sender gives up.

@@ -63,6 +63,14 @@ func (s *pooledStore) Paused(ctx context.Context, consumer string) (by yekbar.Ac
 	return by, paused, err
 }
 
+func (s *pooledStore) ParkAll(ctx context.Context, hs []*yekbar.HeldMessage, wait time.Duration) (claimed []yekbar.Claimed, err error) {
+	err = s.withConnection(ctx, func() error {
+		claimed, err = s.Store.ParkAll(ctx, hs, wait)
+		return err
+	})
+	return claimed, err
+}
+
 // request returns how long a request or the relay waits for a connection.
 func (s *pooledStore) request() time.Duration {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)

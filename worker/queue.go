@@ -42,10 +42,16 @@ type queue struct {
 	// The state of queue_near_limit.go.
 	nearLimitChanged *sync.Cond    // wakes takeNearLimit and awaitNearLimit
 	nearLimit        []*job        // jobs that must be stored at once
-	unstored         int           // how many such jobs wait or are being stored
+	storing          int           // how many batches of takeNearLimit are not finished
+	halting          int           // how many jobs keep handlers waiting until they are stored
 	delays           int           // how many calls of delayHandlers have not ended
 	delayedFor       time.Duration // how long only delays have kept handlers waiting
 	delayCountedAt   time.Time     // when countDelay last updated delayedFor
+
+	// The state of overdue_together.go.
+	overdue      []*job // jobs that must be stored at once, and may share a transaction
+	togetherSize int    // the most jobs of the next such batch
+	gathering    bool   // such a batch runs, or the pause after it does
 }
 
 // A batch has the jobs that one goroutine tries together. Often it is a single job. The jobs of
@@ -54,11 +60,18 @@ type batch struct {
 	jobs      []*job
 	ahead     *job // the job that is reserved to run next; see next_claim.go
 	alone     bool // no other batch runs in this worker
-	nearLimit bool // the batch is one job near the delivery limit, and calls no handler
+	nearLimit bool // the batch is only stored, and calls no handler
+	halts     bool // no handler begins until it is finished
+
+	// Only for overdue jobs; see overdue_together.go.
+	together      bool // they are parked in one transaction
+	takenAt       time.Time
+	full          bool // further jobs didn't fit
+	parkingFailed bool // one of the jobs may have made that transaction fail
 }
 
 func newQueue(shareKey bool) *queue {
-	q := &queue{shareKey: shareKey, lines: map[string][]*job{}, stalled: map[string]bool{}}
+	q := &queue{shareKey: shareKey, lines: map[string][]*job{}, stalled: map[string]bool{}, togetherSize: mostTogether}
 	q.changed = sync.NewCond(&q.mu)
 	q.nearLimitChanged = sync.NewCond(&q.mu)
 	return q
@@ -88,6 +101,9 @@ func (q *queue) add(j *job) []*job {
 	}
 
 	q.behind++
+	if j.isOverdue() {
+		markOverdue(inFront)
+	}
 	if j.nearLimit.Load() {
 		return q.storeFirst(inFront)
 	}
@@ -130,7 +146,7 @@ func (q *queue) canBegin() bool {
 
 // halted reports whether no batch may begin. It needs q.mu.
 func (q *queue) halted() bool {
-	waitsForNearLimit := q.unstored > 0 || q.delays > 0
+	waitsForNearLimit := q.halting > 0 || q.delays > 0
 	return q.paused || q.alone || waitsForNearLimit
 }
 
@@ -164,11 +180,16 @@ func (q *queue) appendFollowers(jobs []*job, key string, from, n int) []*job {
 		}
 
 		jobs = append(jobs, follower)
-		follower.previous = line[i-1]
-		follower.decision = untried
-		q.behind--
+		q.follow(follower, line[i-1])
 	}
 	return jobs
+}
+
+// follow notes that a follower has joined the batch of the previous job of its key. It needs q.mu.
+func (q *queue) follow(follower, previous *job) {
+	follower.previous = previous
+	follower.decision = untried
+	q.behind--
 }
 
 // previousIsDone reports whether every earlier job of j's key in its batch is done. Until then
@@ -178,7 +199,7 @@ func (j *job) previousIsDone() bool { return j.previous == nil || j.previous.dec
 // finish ends a batch. The decision of each job says what becomes of that job.
 func (q *queue) finish(b batch) (out []*job) {
 	// More messages near the delivery limit may be on their way.
-	if b.nearLimit && !b.jobs[0].isOverdue() {
+	if b.halts {
 		q.delayHandlers(handlersWait)
 	}
 
@@ -190,6 +211,7 @@ func (q *queue) finish(b batch) (out []*job) {
 	}
 
 	// Only the first job of each line is passed to move, which goes on with its followers.
+	overdueBefore := len(q.overdue)
 	for _, j := range b.jobs {
 		if j.previous == nil {
 			out = q.move(j, out)
@@ -199,8 +221,11 @@ func (q *queue) finish(b batch) (out []*job) {
 		}
 	}
 
+	if b.together {
+		q.finishTogether(b, overdueBefore)
+	}
 	if b.nearLimit {
-		q.finishNearLimit()
+		q.finishNearLimit(b)
 		return out
 	}
 
@@ -310,7 +335,7 @@ func (q *queue) giveBackFollowers(key string, followers []*job) {
 // lengthen adds followers to a batch whose jobs all have one key, until it has n jobs.
 func (q *queue) lengthen(b *batch, n int) {
 	last := b.jobs[len(b.jobs)-1]
-	if len(b.jobs) >= n || last.previous == nil || last.key != b.jobs[0].key {
+	if b.nearLimit || len(b.jobs) >= n || last.previous == nil || last.key != b.jobs[0].key {
 		return
 	}
 
@@ -334,10 +359,11 @@ func (q *queue) close() (out []*job) {
 	defer q.mu.Unlock()
 
 	q.closed = true
-	for _, j := range slices.Concat(q.nearLimit, q.suspects, q.ready) {
+	for _, j := range slices.Concat(q.nearLimit, q.overdue, q.suspects, q.ready) {
 		out = q.move(j, out)
 	}
 	q.nearLimit = nil
+	q.overdue = nil
 	q.ready = nil
 	q.suspects = nil
 

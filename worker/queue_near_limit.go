@@ -19,12 +19,21 @@ const (
 	handlerDelayRecovery = 9
 )
 
-// addNearLimit offers a job to takeNearLimit. No handler begins until the job's batch is finished.
-// It needs q.mu.
+// addNearLimit offers a job to takeNearLimit. It needs q.mu.
 func (q *queue) addNearLimit(j *job) {
-	q.countDelay()
-	q.nearLimit = append(q.nearLimit, j)
-	q.unstored++
+	// A crash would use up one of the job's last deliveries, so no handler begins until it is stored.
+	// Handlers don't wait for a job that is only overdue: under overload there always is one.
+	j.halts = j.fewDeliveriesLeft || !j.isOverdue()
+	if j.halts {
+		q.countDelay()
+		q.halting++
+	}
+
+	if j.parksTogether() {
+		q.overdue = append(q.overdue, j)
+	} else {
+		q.nearLimit = append(q.nearLimit, j)
+	}
 	q.nearLimitChanged.Broadcast()
 }
 
@@ -48,35 +57,46 @@ func (q *queue) storeFirst(inFront []*job) []*job {
 	return nil
 }
 
-// takeNearLimit is like take, but waits for one job near the limit.
+// takeNearLimit is like take, but waits for one job near the limit, or for overdue jobs.
 func (q *queue) takeNearLimit() batch {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 
-	for len(q.nearLimit) == 0 {
-		if q.closed {
-			return batch{}
+	for !q.closed {
+		if len(q.overdue) > 0 && !q.gathering {
+			q.storing++
+			return q.takeTogether()
+		}
+		if len(q.nearLimit) > 0 {
+			q.storing++
+			j := popJob(&q.nearLimit)
+			return batch{jobs: []*job{j}, nearLimit: true, halts: j.halts}
 		}
 		q.nearLimitChanged.Wait()
 	}
-	return batch{jobs: []*job{popJob(&q.nearLimit)}, nearLimit: true}
+	return batch{}
 }
 
 // finishNearLimit notes that a batch of takeNearLimit has ended. It needs q.mu.
-func (q *queue) finishNearLimit() {
-	q.countDelay()
-	q.unstored--
+func (q *queue) finishNearLimit(b batch) {
+	q.storing--
 	q.nearLimitChanged.Broadcast()
+	if !b.halts {
+		return
+	}
+
+	q.countDelay()
+	q.halting--
 
 	// Usually the end of a delay wakes the handlers, but there may be no delay.
 	q.changed.Broadcast()
 }
 
-// isStoring reports whether jobs near the limit wait or are being stored.
-func (q *queue) isStoring() bool {
+// isHalting reports whether handlers wait for jobs near the limit.
+func (q *queue) isHalting() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.unstored > 0
+	return q.halting > 0
 }
 
 // awaitNearLimit waits until the jobs near the limit are stored, or until the timeout has passed.
@@ -93,7 +113,7 @@ func (q *queue) awaitNearLimit(timeout time.Duration) {
 	})
 	defer timer.Stop()
 
-	for q.unstored > 0 {
+	for q.storing+len(q.nearLimit)+len(q.overdue) > 0 {
 		if timedOut || q.closed {
 			return
 		}
@@ -134,13 +154,13 @@ func (q *queue) endDelay() {
 
 // countDelay brings q.delayedFor up to date. It adds the time in which only delays have kept
 // handlers waiting, and takes off a share of all other time. Call it before q.delays or
-// q.unstored changes. It needs q.mu.
+// q.halting changes. It needs q.mu.
 func (q *queue) countDelay() {
 	now := time.Now()
 	passed := now.Sub(q.delayCountedAt)
 	q.delayCountedAt = now
 
-	if q.delays > 0 && q.unstored == 0 {
+	if q.delays > 0 && q.halting == 0 {
 		q.delayedFor += passed
 	} else {
 		q.delayedFor = max(0, q.delayedFor-passed/handlerDelayRecovery)

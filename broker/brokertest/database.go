@@ -15,8 +15,8 @@ import (
 type database struct {
 	*memstore.Store
 	down     atomic.Bool           // every method returns ErrUnavailable
-	holdFail atomic.Pointer[error] // what Hold returns; nil: it holds the message
-	holds    atomic.Int64          // calls of Hold
+	holdFail atomic.Pointer[error] // what Hold and ParkAll return; nil: they hold the message
+	holds    atomic.Int64          // calls of Hold and ParkAll
 }
 
 func newDatabase() *database { return &database{Store: memstore.New()} }
@@ -36,15 +36,27 @@ func (d *database) Attempt(ctx context.Context, cs []yekbar.Claim, fn func(conte
 	return d.Store.Attempt(ctx, cs, fn)
 }
 
-func (d *database) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
+// beginHolding counts a call that stores messages, and returns its planned error.
+func (d *database) beginHolding() error {
 	d.holds.Add(1)
 	if fail := d.holdFail.Load(); fail != nil {
-		return false, *fail
+		return *fail
 	}
-	if err := d.reach(); err != nil {
+	return d.reach()
+}
+
+func (d *database) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
+	if err := d.beginHolding(); err != nil {
 		return false, err
 	}
 	return d.Store.Hold(ctx, h)
+}
+
+func (d *database) ParkAll(ctx context.Context, messages []*yekbar.HeldMessage, wait time.Duration) ([]yekbar.Claimed, error) {
+	if err := d.beginHolding(); err != nil {
+		return nil, err
+	}
+	return d.Store.ParkAll(ctx, messages, wait)
 }
 
 func (d *database) TakeDue(ctx context.Context, consumer string, limit int, lease time.Duration) ([]*yekbar.HeldMessage, error) {

@@ -31,8 +31,9 @@ func (s *Store) heldRow(h *yekbar.HeldMessage, position *int64) (r newRow) {
 	if h.State == yekbar.StateParked {
 		set("due_at", d.Later(), d.Duration(h.Delay))
 	}
+	var keyHash []byte
 	if h.Ordered {
-		set("key_hash", "?", schema.HashKey(m.OrderingKey))
+		keyHash = schema.HashKey(m.OrderingKey)
 	}
 	for _, c := range []struct {
 		name  string
@@ -45,6 +46,7 @@ func (s *Store) heldRow(h *yekbar.HeldMessage, position *int64) (r newRow) {
 		{"attempts", h.Attempts},
 		{"errors", schema.EncodeErrors(h.Errors)},
 		{"ordered", h.Ordered},
+		{"key_hash", query.BytesOrNull(keyHash)},
 		{"topic", schema.EncodeText(m.Topic)},
 		{"ordering_key", schema.EncodeText(m.OrderingKey)},
 		{"event_id", schema.EncodeText(m.ID)},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
@@ -89,13 +90,7 @@ func (t *transaction) hold(h *yekbar.HeldMessage) (held bool, err error) {
 
 // claimToHold tries to write the claim of h, and reports whether that claim is new.
 func (t *transaction) claimToHold(h *yekbar.HeldMessage, want yekbar.Version) (fresh bool, err error) {
-	claim := yekbar.Claim{
-		Consumer:    h.Consumer,
-		MessageID:   h.MessageID,
-		Fingerprint: h.Fingerprint,
-		Envelope:    h.Envelope(),
-		Wait:        defaultWait,
-	}
+	claim := claimOfHeld(h, defaultWait)
 	claimed, err := t.claim([]yekbar.Claim{claim}, h.State)
 	if err != nil {
 		return false, err
@@ -110,6 +105,16 @@ func (t *transaction) claimToHold(h *yekbar.HeldMessage, want yekbar.Version) (f
 		}
 	}
 	return claimed[0].Fresh, nil
+}
+
+func claimOfHeld(h *yekbar.HeldMessage, wait time.Duration) yekbar.Claim {
+	return yekbar.Claim{
+		Consumer:    h.Consumer,
+		MessageID:   h.MessageID,
+		Fingerprint: h.Fingerprint,
+		Envelope:    h.Envelope(),
+		Wait:        wait,
+	}
 }
 
 // replaceHeld changes an old claim to that of h, and deletes its held message and its result.

@@ -24,7 +24,7 @@ type twin struct {
 // TestTwins runs the checks on wrong stores. Each wrong store must fail the checks
 // that are named with it, and each check needs a wrong store that fails it.
 func TestTwins(t *testing.T) {
-	twins := slices.Concat(claimTwins, entityTwins, attemptTwins, boundaryTwins, sessionTwins, holdTwins, versionTwins, dueTwins, heldTwins, countTwins, clearTwins,
+	twins := slices.Concat(claimTwins, entityTwins, attemptTwins, boundaryTwins, sessionTwins, holdTwins, parkAllTwins, versionTwins, dueTwins, heldTwins, countTwins, clearTwins,
 		operatorTwins, byHandTwins, replayTwins, bulkTwins, eraseTwins, surveyTwins, retentionTwins, registryTwins, minuteTwins, rateTwins, renewalTwins, destinationTwins, failureCountTwins, scheduleTwins, statementTwins, schemaTwins, outboxTwins, outboxQueueTwins, effectTwins, alarmTwins, trailTwins)
 	proven := map[string]bool{}
 	for _, w := range twins {

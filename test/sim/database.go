@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 	"time"
 
@@ -238,10 +239,7 @@ func (s store) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
 	s.p.locked(func() { it = s.p.itemOf(h) })
 	what := fmt.Sprintf("hold %s %s as %s after %d attempts", it.name, h.State, h.Reason, h.Attempts)
 	held, err := call(ctx, s.p, writes, what, func(ctx context.Context) (bool, error) {
-		var tooLarge bool
-		s.p.locked(func() { tooLarge = it.large && (!s.p.calm() || time.Since(s.p.calmSince) < patience/10) })
-		if tooLarge {
-			s.p.locked(func() { s.p.noteFault(0) }) // its line may fill the worker
+		if s.p.refusesAsTooLarge(it) {
 			return false, yekbar.ErrTooLarge
 		}
 		held, err := s.Database.Hold(ctx, h)
@@ -254,6 +252,53 @@ func (s store) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
 		s.p.locked(func() { s.p.about(it.id).unstored++ })
 	}
 	return held, err
+}
+
+func (s store) ParkAll(ctx context.Context, messages []*yekbar.HeldMessage, wait time.Duration) ([]yekbar.Claimed, error) {
+	var items []*item
+	what := "park"
+	s.p.locked(func() {
+		for _, h := range messages {
+			it := s.p.itemOf(h)
+			items = append(items, it)
+			what += " " + it.name
+		}
+	})
+
+	claimed, err := call(ctx, s.p, writes, what, func(ctx context.Context) ([]yekbar.Claimed, error) {
+		if slices.ContainsFunc(items, s.p.refusesAsTooLarge) {
+			return nil, yekbar.ErrTooLarge
+		}
+
+		claimed, err := s.Store.(abilities.ParkingStore).ParkAll(ctx, messages, wait)
+		s.p.locked(func() {
+			for i, c := range claimed {
+				if c.Fresh {
+					s.p.checkHeld(items[i], messages[i])
+				}
+			}
+		})
+		return claimed, err
+	})
+	if err != nil {
+		s.p.locked(func() {
+			for _, it := range items {
+				s.p.about(it.id).unstored++
+			}
+		})
+	}
+	return claimed, err
+}
+
+// refusesAsTooLarge reports whether the database can't store an item now.
+func (p *process) refusesAsTooLarge(it *item) (tooLarge bool) {
+	p.locked(func() {
+		tooLarge = it.large && (!p.calm() || time.Since(p.calmSince) < patience/10)
+		if tooLarge {
+			p.noteFault(0) // its line may fill the worker
+		}
+	})
+	return tooLarge
 }
 
 func (s store) HeldKeys(ctx context.Context, consumer string) ([]string, error) {

@@ -85,18 +85,32 @@ func Array(values []any) string {
 		if i > 0 {
 			b = append(b, ',')
 		}
+		if text, ok := v.(*string); ok && text != nil {
+			v = *text
+		}
+
 		switch v := v.(type) {
-		case nil:
+		case nil, *string:
 			b = append(b, "NULL"...)
 		case string:
 			b = append(append(append(b, '"'), arrayEscaper.Replace(v)...), '"')
 		case []byte:
-			b = append(hex.AppendEncode(append(b, `"\\x`...), v), '"')
+			b = appendBytes(b, v)
 		default:
 			b = fmt.Append(b, v)
 		}
 	}
 	return string(append(b, '}'))
+}
+
+// appendBytes appends an element of an array. A nil value is NULL.
+func appendBytes(array, value []byte) []byte {
+	if value == nil {
+		return append(array, "NULL"...)
+	}
+	array = append(array, `"\\x`...)
+	array = hex.AppendEncode(array, value)
+	return append(array, '"')
 }
 
 // ExecEach executes an UPDATE or an INSERT … SELECT once for each list of arguments.
@@ -136,13 +150,13 @@ func (d Dialect) QueryEach(t Tx, row func(*sql.Rows) error, text string, lists [
 
 // unnest makes a table v of lists of arguments, with the columns c1, c2 and so on. It
 // returns the FROM clause with its arguments, and the texts with these columns in place
-// of their placeholders. Only a number may be nil.
+// of their placeholders. A plain nil counts as a missing number.
 func unnest(lists [][]any, texts ...string) (from string, args []any, changed []string) {
 	var arrays, columns []string
 	for i, first := range lists[0] {
 		kind := "int8"
 		switch first.(type) {
-		case string:
+		case string, *string:
 			kind = "text"
 		case []byte:
 			kind = "bytea"

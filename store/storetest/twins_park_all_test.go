@@ -1,0 +1,63 @@
+package storetest_test
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/yekbar-go/yekbar"
+)
+
+func (r *right) ParkAll(ctx context.Context, messages []*yekbar.HeldMessage, wait time.Duration) ([]yekbar.Claimed, error) {
+	return r.mem.Load().ParkAll(ctx, messages, wait)
+}
+
+// A wrongParking is the right store with another ParkAll.
+type wrongParking struct {
+	*right
+	park func(r *right, ctx context.Context, messages []*yekbar.HeldMessage, wait time.Duration) ([]yekbar.Claimed, error)
+}
+
+func (s wrongParking) ParkAll(ctx context.Context, messages []*yekbar.HeldMessage, wait time.Duration) ([]yekbar.Claimed, error) {
+	return s.park(s.right, ctx, messages, wait)
+}
+
+func (s wrongParking) twist(r *right, _ *instance) yekbar.Store[tx] {
+	s.right = r
+	return s
+}
+
+func parkBackwards(r *right, ctx context.Context, messages []*yekbar.HeldMessage, wait time.Duration) ([]yekbar.Claimed, error) {
+	messages = slices.Clone(messages)
+	slices.Reverse(messages)
+	return r.ParkAll(ctx, messages, wait)
+}
+
+func parkWithoutPayloads(r *right, ctx context.Context, messages []*yekbar.HeldMessage, wait time.Duration) ([]yekbar.Claimed, error) {
+	var emptied []*yekbar.HeldMessage
+	for _, h := range messages {
+		empty := *h
+		empty.Message.Payload = nil
+		emptied = append(emptied, &empty)
+	}
+	return r.ParkAll(ctx, emptied, wait)
+}
+
+func parkTheOthersAnyway(r *right, ctx context.Context, messages []*yekbar.HeldMessage, wait time.Duration) ([]yekbar.Claimed, error) {
+	claimed, err := r.ParkAll(ctx, messages, wait)
+	if err != nil {
+		for i := range messages {
+			_, _ = r.ParkAll(ctx, messages[i:i+1], wait) // the first error is returned
+		}
+	}
+	return claimed, err
+}
+
+var parkAllTwins = []twin{
+	{"parks many messages backwards", []string{"ParkAll parks the messages without a claim, and leaves the others", "ParkAll keeps the order of a key"},
+		wrongParking{park: parkBackwards}.twist},
+	{"parks many messages without their payloads", []string{"ParkAll stores any content"},
+		wrongParking{park: parkWithoutPayloads}.twist},
+	{"parks a part of many messages", []string{"ParkAll parks nothing if an ordered message meets an ignored one", "ParkAll parks nothing while a copy is in flight"},
+		wrongParking{park: parkTheOthersAnyway}.twist},
+}
