@@ -23,7 +23,7 @@ import (
 type relayCommand struct {
 	databaseFlags
 	To          string        `env:"YEKBAR_TO" placeholder:"URL" help:"The destination of messages whose topic matches no --route. Without it, these messages are dead at once."`
-	Route       []string      `sep:"none" placeholder:"PATTERN=URL" help:"The destination of topics that match a pattern. In a pattern, * matches one part of a topic, and > at the end matches one or more. You can repeat the flag; the first match counts."`
+	Route       []string      `sep:"none" placeholder:"PATTERN=URL" help:"The destination of topics that match a pattern. In a pattern, * matches one part of a topic, and > at the end matches one or more. Between slashes, write + and #, as in MQTT. You can repeat the flag; the first match counts."`
 	Name        string        `placeholder:"NAME" help:"This relay's name. No two running relays may have the same one. Default: a random name."`
 	Batch       int           `placeholder:"N" help:"Publish at most N messages in one call. Default: 1000."`
 	InFlight    int           `placeholder:"N" help:"Calls at the same time to each destination. Default: 4."`

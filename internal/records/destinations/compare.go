@@ -68,7 +68,12 @@ func sampleTopics(routes []Route) (topics []string) {
 		if pattern == "" {
 			pattern = ">"
 		}
-		topics = append(topics, pattern, strings.Replace(pattern, ">", strings.Repeat("*.", 16)+"*", 1))
+
+		long := strings.Replace(pattern, ">", strings.Repeat("*.", 16)+"*", 1)
+		if IsFilter(pattern) {
+			long = strings.Replace(pattern, "#", strings.Repeat("+/", 16)+"+", 1)
+		}
+		topics = append(topics, pattern, long)
 	}
 	return topics
 }

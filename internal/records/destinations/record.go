@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"slices"
-	"strings"
 )
 
 // A Record says where the messages of an outbox go. Relays of later releases read it, so the names
@@ -64,25 +63,3 @@ const (
 
 // namesService reports whether a program's name tells its service from others.
 func namesService(program string) bool { return program != Unnamed && program != command }
-
-// Matches reports whether a topic matches the pattern of a route. outbox.Route has the rules.
-func Matches(pattern, topic string) bool {
-	rest := topic
-	for p := range strings.SplitSeq(pattern, ".") {
-		if p == ">" {
-			return rest != ""
-		}
-
-		part, after, more := strings.Cut(rest, ".")
-		partMatches := part != "" && (p == "*" || p == part)
-		if !partMatches {
-			return false
-		}
-
-		rest = after
-		if more && after == "" {
-			return false // the topic ends with a dot
-		}
-	}
-	return rest == ""
-}
