@@ -55,6 +55,13 @@ func (c *Connection) clientConfig(clientID string, session *watchedSession, adju
 		if err := c.setLogin(packet); err != nil {
 			return nil, err
 		}
+
+		// This is MQTT's default, but not that of the library's properties. Without it, mochi-mqtt
+		// removes the user properties from all messages, and other servers give no reasons.
+		if packet.Properties != nil {
+			packet.Properties.RequestProblemInfo = true
+		}
+
 		adjust(packet)
 		return packet, nil
 	}
