@@ -74,6 +74,24 @@ func TestPublisherWithTheClientIDOfASource(t *testing.T) {
 	ack(t, receive(t, newSource(t, c), 10)...)
 }
 
+func TestPublisherWithTheClientIDOfAnIdleSource(t *testing.T) {
+	t.Parallel()
+	server := servers.Mosquitto(t)
+	c := subscribe(t, server)
+	closeInTime(t, newSource(t, c))
+	if _, err := mqttbroker.OpenPublisher(withTimeout(t), server+"?client_id="+c.ClientID); !strings.Contains(fmt.Sprint(err), "leave out") {
+		t.Fatalf("OpenPublisher returned %v, want a refusal", err)
+	}
+
+	// A publisher's own session is no reason to refuse its successor.
+	ownURL := server + "?client_id=" + c.ClientID + "-out"
+	own := must.Get(mqttbroker.OpenPublisher(withTimeout(t), ownURL))
+	publish(t, own, c.Filters[0], 1, 1)
+	closeInTime(t, own)
+	closeInTime(t, must.Get(mqttbroker.OpenPublisher(withTimeout(t), ownURL)))
+	ack(t, receive(t, newSource(t, c), 1)...)
+}
+
 func TestProducerWithQoS0IsReported(t *testing.T) {
 	t.Parallel()
 	server := servers.Mosquitto(t)
