@@ -163,37 +163,6 @@ func TestStaysBelowTheBrokersDeliveryLimit(t *testing.T) {
 		return l
 	}
 	prove(t, []guarantee{
-		{"killed processes whose start is still recorded", func(t *testing.T, twin bool) error {
-			l := limited(t, twin)
-			l.hideLook = true
-			publish(t, l.broker, messages(1)...)
-			yc := yekbar.Config{Timeout: time.Minute}
-			for range 3 {
-				p := l.start(untilCancelled, yc, worker.Config{})
-				runFor(10 * time.Second)
-				p.kill()
-				runFor(time.Minute)
-			}
-			p := l.start(applyAll, yc, worker.Config{})
-			runFor(10 * time.Minute)
-			return errors.Join(p.stop(), l.appliedOnce("m-1"))
-		}},
-		{"another copy in a handler that ignores its context", func(t *testing.T, twin bool) error {
-			l := limited(t, twin)
-			publish(t, l.broker, messages(1)...)
-			began := false
-			stuck := func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
-				if !began {
-					began = true
-					sleep(5 * time.Minute)
-				}
-				return apply(tx, m)
-			}
-			yc := yekbar.Config{Timeout: 10 * time.Second}
-			p, q := l.start(stuck, yc, worker.Config{}), l.start(stuck, yc, worker.Config{})
-			runFor(10 * time.Minute)
-			return errors.Join(p.stop(), q.stop(), l.appliedOnce("m-1"))
-		}},
 		{"a store that can't hold the message", func(t *testing.T, twin bool) error {
 			l := limited(t, twin)
 			store := &failingHold{Store: l.store, err: errors.New("too large")}
@@ -205,7 +174,7 @@ func TestStaysBelowTheBrokersDeliveryLimit(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			_, stop := startWorker(t, &killableSource{l.broker.Source(topic), new(atomic.Bool), twin}, consumer, worker.Config{Concurrency: 4, Prefetch: 8, FailureLimit: -1})
+			_, stop := startWorker(t, &killableSource{Source: l.broker.Source(topic), killed: new(atomic.Bool), hideLimit: twin}, consumer, worker.Config{Concurrency: 4, Prefetch: 8, FailureLimit: -1})
 			runFor(3 * time.Hour)
 			store.setError(nil)
 			runFor(time.Hour)
@@ -214,5 +183,42 @@ func TestStaysBelowTheBrokersDeliveryLimit(t *testing.T) {
 			}
 			return stop()
 		}},
+	})
+}
+
+// A message that waits for another process stays in its worker, so it uses up no deliveries.
+func TestWaitingForAnotherProcessUsesNoDeliveries(t *testing.T) {
+	limited := func(c *broker.Capabilities) { c.MaxAttempts = 20 }
+
+	onBroker(t, "killed processes whose start is still recorded", limited, func(l *lab) {
+		l.hideLimit = true
+		l.hideLook = true
+		ms := l.send("m", 1)
+		yc := yekbar.Config{Timeout: time.Minute}
+		for range 3 {
+			p := l.start(untilCancelled, yc, worker.Config{})
+			runFor(10 * time.Second)
+			p.kill()
+			runFor(time.Minute)
+		}
+
+		l.start(applyAll, yc, worker.Config{})
+		l.within(10*time.Minute, ms)
+	})
+
+	onBroker(t, "another copy in a handler that ignores its context", limited, func(l *lab) {
+		l.hideLimit = true
+		ms := l.send("m", 1)
+		var began atomic.Bool
+		stuck := func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
+			if !began.Swap(true) {
+				sleep(5 * time.Minute)
+			}
+			return apply(tx, m)
+		}
+
+		l.run(stuck)
+		l.run(stuck)
+		l.within(10*time.Minute, ms)
 	})
 }

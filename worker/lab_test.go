@@ -28,6 +28,7 @@ type lab struct {
 	t      *testing.T
 	broker *membroker.Broker
 	store  *memstore.Store
+	places string // begins the place of each message, to tell the subscriptions of replicas apart
 
 	// These make something wrong in the processes that start afterwards.
 	changeDatabase func(*database)
@@ -72,7 +73,7 @@ func (l *lab) open(h handler, yc yekbar.Config, wc worker.Config) (*process, err
 	if l.hideKey {
 		processor = keylessProcessor{consumer}
 	}
-	p.w, err = worker.New(&killableSource{l.broker.Source(topic), p.killed, l.hideLimit}, processor, wc)
+	p.w, err = worker.New(&killableSource{l.broker.Source(topic), p.killed, l.hideLimit, l.places}, processor, wc)
 	return p, err
 }
 
@@ -186,16 +187,17 @@ type database struct {
 
 	pauseFails atomic.Pointer[error] // the error of Paused, if any
 
-	holdHangs        atomic.Bool  // Hold doesn't answer
-	forgetsStarts    bool         // Start records nothing
-	forgetsFailures  bool         // AddFailure records nothing
-	forgetsPositions bool         // SavePositions records nothing
-	poolFull         func() bool  // if set, reports whether others use all connections of the pool
-	findsEveryClaim  bool         // Claim finds a claim of every message
-	findsNoClaim     bool         // Claim finds no claim
-	attempts         atomic.Int64 // calls of Attempt
-	commitTime       atomic.Int64 // how long COMMIT takes
-	claimTime        atomic.Int64 // how much longer it takes for each claim
+	holdHangs        atomic.Bool   // Hold doesn't answer
+	forgetsStarts    bool          // Start records nothing
+	forgetsFailures  bool          // AddFailure records nothing
+	forgetsPositions bool          // SavePositions records nothing
+	poolFull         func() bool   // if set, reports whether others use all connections of the pool
+	findsEveryClaim  bool          // Claim finds a claim of every message
+	findsNoClaim     bool          // Claim finds no claim
+	recordTime       time.Duration // how long the answer of Start takes
+	attempts         atomic.Int64  // calls of Attempt
+	commitTime       atomic.Int64  // how long COMMIT takes
+	claimTime        atomic.Int64  // how much longer it takes for each claim
 
 	refuseHold     func(*yekbar.HeldMessage) error // if set, its error is that of Hold
 	holdAnswerTime atomic.Int64                    // how long the answer of Hold takes after its COMMIT
@@ -286,6 +288,9 @@ func (d *database) Start(ctx context.Context, consumer, id string, within time.D
 	if err := d.unavailable(); err != nil || d.forgetsStarts {
 		return yekbar.Attempts{}, err
 	}
+	if d.recordTime > 0 {
+		defer sleep(d.recordTime)
+	}
 	return d.Store.Start(ctx, consumer, id, within)
 }
 
@@ -343,6 +348,7 @@ type killableSource struct {
 	broker.Source
 	killed    *atomic.Bool
 	hideLimit bool
+	places    string
 }
 
 // Unwrap hides the other abilities of membroker on purpose.
@@ -361,7 +367,7 @@ func (s *killableSource) Capabilities() broker.Capabilities {
 func (s *killableSource) Receive(ctx context.Context, limit int) ([]broker.Delivery, error) {
 	ds, err := s.Source.Receive(ctx, limit)
 	for i, d := range ds {
-		ds[i] = &killableDelivery{d, s.killed}
+		ds[i] = &killableDelivery{d, s.killed, s.places}
 	}
 	return ds, err
 }
@@ -391,6 +397,14 @@ func (s *killableSource) Rewind(ctx context.Context, positions map[string]string
 type killableDelivery struct {
 	broker.Delivery
 	killed *atomic.Bool
+	places string
+}
+
+func (d *killableDelivery) Coordinates() string {
+	if at := d.Delivery.Coordinates(); at != "" {
+		return d.places + at
+	}
+	return ""
 }
 
 func (d *killableDelivery) unavailable() error {

@@ -10,7 +10,7 @@ import (
 // memory, because the handler may hold the only connection of the pool. A job knows its failures:
 //
 //   - A parked message has its count with it.
-//   - For a redelivery, the worker reads the count before the handler runs.
+//   - For a redelivery or a retry, the worker reads the count before the handler runs.
 //   - A first delivery is assumed to have none, which saves that read.
 //
 // The count can be too low. A broker may present a redelivery as a first delivery, and a copy of
@@ -64,20 +64,14 @@ func (w *Worker) mayDieOfFailure(j *job) bool {
 	return w.can.Holding != nil && !w.failingHandler.PausesWith(j.id())
 }
 
-// readFailures tells a redelivery how often its message has failed in earlier deliveries. decided
-// says that the handler must not run now.
-func (w *Worker) readFailures(ctx context.Context, j *job) (result jobResult, decided bool) {
+// countFailures returns how often a job's message has failed in all its deliveries, or 0 if the
+// store can't tell.
+func (w *Worker) countFailures(ctx context.Context, j *job) (int, error) {
 	if w.can.FailureCounts == nil {
-		return jobResult{}, false
+		return 0, nil
 	}
 
 	ctx, cancel := request.Detached(ctx)
 	defer cancel()
-
-	failed, err := w.can.FailureCounts.CountFailures(ctx, w.consumer.Name(), j.id())
-	if err != nil {
-		return w.notRecorded(j, "read the attempts of a message", err), true
-	}
-	j.failures.Failed = max(j.failures.Failed, failed)
-	return jobResult{}, false
+	return w.can.FailureCounts.CountFailures(ctx, w.consumer.Name(), j.id())
 }

@@ -355,16 +355,16 @@ func (s store) Start(ctx context.Context, consumer, id string, within time.Durat
 	a, err := call(ctx, p, writes, "record-start "+id, func(ctx context.Context) (yekbar.Attempts, error) {
 		p.locked(func() {
 			// A late record can't be told from a death, because its process doesn't know of it.
-			// Neither can the record of a live process that has another copy of the message.
-			// That process may give its copy back between this one's look at the record and its count.
-			copyElsewhere := p.hasCopyElsewhere(bare(id))
-			countsCrash := within == 0
-			if answered || countsCrash && (copyElsewhere || p.metCopy[id]) {
+			if answered {
 				p.about(id).deaths++
 			}
-			p.metCopy[id] = copyElsewhere
 		})
-		return s.Database.Start(ctx, consumer, id, within)
+
+		earlier, err := s.Database.Start(ctx, consumer, id, within)
+		if err == nil {
+			p.locked(func() { p.checkStartRecord(id, within, earlier) })
+		}
+		return earlier, err
 	})
 	p.locked(func() { answered = true })
 	return a, err

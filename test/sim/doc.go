@@ -16,6 +16,7 @@
 //	progress.go   how soon healthy items must get done; bursts that could hold them up
 //	workload.go   messages, and the handler
 //	write_back.go a row that handlers read and write back
+//	copies.go     copies of a failing message in several processes
 //	last.go       what a handler is told about its attempt
 //	fields.go     ordering keys in the payload, and ignored messages
 //	hanging.go    a function of the configuration that hangs

@@ -34,6 +34,7 @@ var occasions = map[string]uint64{
 	"a pushed batch fails in part":                1000,
 	"alarm: after a skipped offset":               200,
 	"a rewind behind the takeover is tried":       200,
+	"a suspect has a copy in another process":     5000,
 	"a tenant is slow":                            200,
 	"a worker stands aside":                       1000,
 	"the lease of an effect is renewed":           200,

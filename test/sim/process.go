@@ -53,7 +53,6 @@ type process struct {
 	thaw      time.Time // it is frozen until then
 	freezes   freezes
 	started   map[string]bool  // IDs of the messages whose start it may have recorded
-	metCopy   map[string]bool  // by ID: another process had a copy when this one last wrote a start record
 	afterCall map[any]bool     // transactions that a ThenFunc has had
 	commits   map[string]int64 // messages that it has applied, by consumer
 	err       error            // with which it has ended
@@ -116,7 +115,7 @@ func (w *world) nextName(prefix string) string { return fmt.Sprint(prefix, ".", 
 func (w *world) newBareProcess(slot int, name string) *process {
 	p := &process{
 		world: w, slot: slot, name: name, startedAt: time.Now(), killed: make(chan struct{}), db: w.orders.db,
-		started: map[string]bool{}, metCopy: map[string]bool{},
+		started:   map[string]bool{},
 		afterCall: map[any]bool{}, commits: map[string]int64{}, owed: map[string][]string{},
 	}
 	p.ctx, p.stop = context.WithCancel(background)

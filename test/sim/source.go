@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -219,15 +218,6 @@ func (s *source) delivered(inner broker.Delivery) *delivery {
 		}
 	}
 	return d
-}
-
-// hasCopyElsewhere reports whether another process has begun a delivery with this ID, and
-// still has it. It needs the lock.
-func (p *process) hasCopyElsewhere(id string) bool {
-	return slices.ContainsFunc(p.deliveries[id], func(d *delivery) bool {
-		other := d.from.p
-		return other != p && !other.dead && other.started[id] && !d.settled && !d.lost()
-	})
 }
 
 func (d *delivery) send(ctx context.Context, what string, serve func(context.Context) error) error {

@@ -38,6 +38,8 @@ type item struct {
 	takes         time.Duration // in its handler; 0: a random time
 	producedAt    time.Time     // when it was first published
 	freeSince     time.Time     // see checkProgress
+	startedBy     *process      // the process that wrote its last start record
+	startedAt     time.Time     // when it did
 	tenant        string        // as Config.Tenant has last returned it
 	entity        yekbar.Entity
 	ignored       bool  // by its handler
@@ -150,6 +152,7 @@ func (w *world) publish() {
 		w.add(it, w.worker.Order.String())
 		w.last["newest"] = it
 	}
+	w.sendCopies(it, m)
 	w.sendOrder(m)
 }
 

@@ -16,6 +16,8 @@ var (
 	ErrOutboxBarred = errors.New("the outbox takes no messages")
 	// ErrOwnRecord marks the error of reading or writing one of Yekbar's own records.
 	ErrOwnRecord = errors.New("a record of Yekbar's own failed")
+	// ErrEntityBusy marks an ErrInFlight that is about another message of the entity, and not about a copy.
+	ErrEntityBusy = errors.New("another message of the entity is being handled")
 	// ErrStarting marks the error of a part that is not ready because it is still starting.
 	ErrStarting = errors.New("the checks of the start have not passed yet")
 )

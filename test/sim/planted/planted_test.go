@@ -123,6 +123,7 @@ var plantedBugs = []plantedBug{
 	{"a message dies although its handler was told of another attempt", "last", "worker/failed.go", " && !j.toldNotLast", ""},
 
 	{"a redelivery never becomes a suspect", "liveness", "worker/crash_marker.go", "earlier.Running || earlier.Crashed > 0", "earlier.Crashed < 0"},
+	{"a copy in a live process counts as a crash", "crash", "worker/crash_signature.go", "if !isOwnRecord && !a.w.findSignature(ctx, j) {", "if false {"},
 	{"probes stay slow in a burst of failures", "progress", "worker/internal/breaker/probe.go", "r.Finding == SelfPaused && messages < LongestBurst", "false"},
 	{"the effects of a dead process wait for minutes", "progress", "worker/effect_lease.go", "renewEvery + time.Second", "3*time.Minute"},
 	{"a worker that has stood aside never receives again", "progress|liveness", "worker/give_back.go", "if w.takesClaim(ctx, sample) {", "if w.takesClaim(ctx, sample) && false {"},

@@ -22,7 +22,13 @@ const (
 	Watched
 	// Suspect messages run alone.
 	Suspect
+	// Waiting messages are suspects that another process may still be running. They call no
+	// handler, so they need not be alone when they ask again.
+	Waiting
 )
+
+// IsSuspect reports whether the message's handler must run alone.
+func (s Suspicion) IsSuspect() bool { return s == Suspect || s == Waiting }
 
 // A History has the facts about a message's earlier deliveries.
 type History struct {
