@@ -130,7 +130,8 @@
 //
 // This needs nats-server 2.14, a consumer with the priority policy pinned_client and without
 // max_deliver, and the rights $JS.API.CONSUMER.RESET.STREAM.DURABLE and
-// $JS.API.CONSUMER.UNPIN.STREAM.DURABLE.
+// $JS.API.CONSUMER.UNPIN.STREAM.DURABLE. A consumer with replicas needs 2.14.10 or a later 2.14,
+// or 2.15.3 or later. The other releases can skip messages after a reset.
 //
 // # What to set on the server
 //

@@ -61,7 +61,14 @@ func (s *Source) refresh(ctx context.Context) (snapshot, error) {
 	defer s.monitor.mu.Unlock()
 
 	previous := s.monitor.last
-	now, err := s.nextSnapshot(ctx, previous)
+	read := func(ctx context.Context) (snapshot, error) { return s.nextSnapshot(ctx, previous) }
+	var now snapshot
+	var err error
+	if previous.consumerIsReplicated() {
+		now, err = readAcrossElection(ctx, read)
+	} else {
+		now, err = read(ctx)
+	}
 	if err != nil {
 		return snapshot{}, s.explainDeleted(err)
 	}

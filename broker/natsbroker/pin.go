@@ -36,11 +36,15 @@ const (
 
 // takePinID removes the header that the server has added to a delivery, and returns its value.
 // Otherwise the deliveries of one message would differ. size is the number of the added bytes.
+//
+// The server adds its header last. If an earlier one has a line break, the client library doesn't
+// get that far. Then id is "".
 func takePinID(m *nats.Msg) (id string, size int) {
 	ids := m.Header[headerPin]
 	if len(ids) == 0 {
 		return "", 0
 	}
+	allRead := allHeadersWereRead(m)
 
 	// The stored message has such a header too, if another program has passed on all that it got.
 	id = ids[len(ids)-1]
@@ -53,7 +57,31 @@ func takePinID(m *nats.Msg) (id string, size int) {
 	if len(m.Header) == 0 {
 		size += len("NATS/1.0\r\n\r\n")
 	}
+	if !allRead {
+		return "", size
+	}
 	return id, size
+}
+
+// allHeadersWereRead reports whether the decoded message is as large as it was on the wire.
+func allHeadersWereRead(m *nats.Msg) bool {
+	decoded := nats.Msg{Subject: m.Subject, Reply: m.Reply, Header: m.Header, Data: m.Data}
+	return decoded.Size() >= m.Size()
+}
+
+// pinOf returns the pin with which a message has come, or "" if that is unknown. restoreOrder then
+// asks the server. inHeader is the result of takePinID.
+func (s *Source) pinOf(req *request, inHeader string) string {
+	// The server serves a request that names a pin only under that pin.
+	if req != nil && req.pinID != "" {
+		return req.pinID
+	}
+
+	// An ended request is no longer known. If it has brought another pin, the numbers have a gap.
+	if p := s.heldPin(); p != nil && inHeader == "" {
+		return p.id
+	}
+	return inHeader
 }
 
 // pinID returns the ID of the pin that the server has given out, or "".
@@ -73,12 +101,16 @@ func (s *Source) heldPin() *pin {
 }
 
 // takePin makes the source the owner. s.receiving is locked.
-func (s *Source) takePin(id string) {
+func (s *Source) takePin(id string) *pin {
+	if s.heldPin() == nil {
+		s.config.Logger.Info("this process is now the owner, and gets all messages", "stream", s.config.Stream, "consumer", s.config.Durable)
+	}
+
 	s.losePin()
 	p := &pin{id: id}
 	p.Begin(time.Now(), time.Duration(s.pinTTL.Load()), func() { s.loseRun(broker.ErrLost) })
 	s.pin.Store(p)
-	s.config.Logger.Info("this process is now the owner, and gets all messages", "stream", s.config.Stream, "consumer", s.config.Durable)
+	return p
 }
 
 // losePin makes the source a standby.
@@ -88,11 +120,15 @@ func (s *Source) losePin() {
 	}
 }
 
-// keepPin renews the pin, and the server's leases of the unsettled deliveries, until the source is
-// closed. Requests for messages renew the pin too, but a worker that is full or paused sends none.
+// keepPin renews the pin until the source is closed. Requests for messages renew it too, but a
+// worker that is full or paused sends none.
+//
+// The server's leases of the deliveries are never extended. A cluster stores an extension like a
+// delivery. In the middle of a reset, perhaps by another process, that would move the consumer past
+// unacknowledged messages. So a message comes again after AckWait, and addToRun drops it.
 func (s *Source) keepPin() {
 	for {
-		every := time.Duration(min(s.pinTTL.Load(), s.ackWait.Load())) / renewalsPerPin
+		every := time.Duration(s.pinTTL.Load()) / renewalsPerPin
 		select {
 		case <-time.After(every):
 		case <-s.ctx.Done():
@@ -106,14 +142,8 @@ func (s *Source) keepPin() {
 
 		// If renewals keep failing, the pin runs out. Receive reports an outage.
 		renewing, cancel := context.WithTimeout(s.ctx, every)
-		err := s.renewPin(renewing, p)
+		_ = s.renewPin(renewing, p)
 		cancel()
-		if err != nil {
-			continue
-		}
-		for _, d := range s.unsettledDeliveries() {
-			_ = d.msg.InProgress() // without it, the message only comes again as a duplicate
-		}
 	}
 }
 

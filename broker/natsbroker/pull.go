@@ -54,7 +54,9 @@ type pull struct {
 	connLost    <-chan struct{} // closed when the connection of the requests is lost
 	oldServer   bool            // see limitsBytes
 	nextIsLarge bool            // the next message alone has more than maxBytes
+	lastRequest time.Time       // when the last request was sent
 	lastEnded   time.Time       // when the server last ended a request before its time
+	leader      string          // of the consumer; see followLeader
 
 	lastEmpty time.Time   // when msgs was last seen empty
 	buffered  []*delivery // deliveries that Receive has not returned yet
@@ -115,6 +117,13 @@ func (p *pull) applyLimits(consumer jetstream.ConsumerConfig) {
 // dropLost removes the deliveries from the buffer that can't be settled any more.
 func (p *pull) dropLost() {
 	p.buffered = slices.DeleteFunc(p.buffered, func(d *delivery) bool { return d.Err() != nil })
+}
+
+// discardArrived drops the messages and statuses that have not been read.
+func (p *pull) discardArrived() {
+	for len(p.msgs) > 0 {
+		<-p.msgs
+	}
 }
 
 // take removes as many deliveries from the start of the buffer as one Receive may return.

@@ -167,7 +167,7 @@ func (s *Source) handle(m *nats.Msg) error {
 		// The server doesn't count the pin's header against the request's limit in bytes.
 		pinID, pinSize := takePinID(m)
 		req.noteMessage(m.Size() - pinSize)
-		s.addToRun(m, pinID)
+		s.addToRun(m, s.pinOf(req, pinID))
 
 	default:
 		req.noteMessage(m.Size())
@@ -227,8 +227,14 @@ func (s *Source) receiveProblem(ctx context.Context, err error) error {
 
 	case errors.Is(err, jetstream.ErrNoHeartbeat):
 		// Older servers don't answer a request to a missing consumer.
-		if _, why := s.refresh(ctx); isMissing(why) {
+		now, why := s.refresh(ctx)
+		if isMissing(why) {
 			return why
+		}
+
+		// A request is lost if it arrives just when the leader steps down.
+		if why == nil && s.pull.followLeader(now) {
+			return nil
 		}
 	}
 	return problem(s.js, err, "consumer %q of the stream %q", s.config.Durable, s.config.Stream)
@@ -257,8 +263,12 @@ func (s *Source) explainEnd(ctx context.Context, ended *requestEndedError) error
 		return s.nameConsumer(ended)
 	}
 
-	// The consumer's limits may have been lowered, or its leader may have changed.
+	// The consumer's limits may have been lowered.
 	s.pull.applyLimits(now.consumer.Config)
+
+	if s.pull.followLeader(now) {
+		return nil
+	}
 
 	// If the server ends one request after another, Receive must not repeat them without a pause.
 	endedAgain := time.Since(s.pull.lastEnded) < callTimeout

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -24,9 +25,10 @@ const (
 // because nothing else tells which request a message answers. Later requests reuse it.
 type request struct {
 	sub      *nats.Subscription
-	messages int // how many the server may still send; 0: the request is over
-	maxBytes int // 0: no limit
-	bytes    int // of the messages that have arrived
+	messages int    // how many the server may still send; 0: the request is over
+	maxBytes int    // 0: no limit
+	bytes    int    // of the messages that have arrived
+	pinID    string // of the pin that it names
 }
 
 // limitsBytes reports whether requests to a server of this version may have max_bytes. If
@@ -110,7 +112,8 @@ func (p *pull) request(limit int) error {
 		return err
 	}
 
-	*r = request{sub: r.sub, messages: messages, maxBytes: maxBytes}
+	*r = request{sub: r.sub, messages: messages, maxBytes: maxBytes, pinID: p.pinID}
+	p.lastRequest = time.Now()
 	p.nextIsLarge = false
 	return nil
 }
@@ -158,16 +161,11 @@ func (p *pull) usePin(id string) {
 	p.pinID = id
 }
 
-// forgetRequests counts all requests as over. Their messages can still arrive.
-func (p *pull) forgetRequests() {
-	for i := range p.requests {
-		p.requests[i].messages = 0
-	}
-}
-
 // unsubscribe ends all requests. Messages that the server sends before it knows this still
 // arrive.
 func (p *pull) unsubscribe() {
+	asksForPin := p.group != "" && slices.ContainsFunc(p.requests[:], func(r request) bool { return r.messages > 0 && r.pinID == "" })
+
 	for _, r := range p.requests {
 		if r.sub == nil {
 			continue
@@ -183,4 +181,16 @@ func (p *pull) unsubscribe() {
 		}
 	}
 	clear(p.requests[:])
+
+	if asksForPin {
+		p.dropEndedRequests()
+	}
+}
+
+// dropEndedRequests has the server look through its requests, by sending one that expires at once.
+// Otherwise the server could give the pin to an ended request, and nobody would get a message until
+// that pin has run out.
+func (p *pull) dropEndedRequests() {
+	body := fmt.Appendf(nil, `{"batch":1,"expires":1,"group":%q}`, p.group)
+	_ = p.nc.PublishRequest(p.subject, p.nc.NewInbox(), body) // fails only without a connection
 }

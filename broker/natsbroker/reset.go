@@ -25,6 +25,10 @@ import (
 // new pin, by a missing number, and by a delivery that is given back or lost. Then Receive returns
 // nothing until a reset has begun the next run.
 
+// endedRequestLasts is how long after its arrival a server with leaf nodes or gateways serves a
+// request that has ended (defaultGatewayRecentSubExpiration), and a margin for the way there.
+const endedRequestLasts = 2*time.Second + 250*time.Millisecond
+
 // runState is the state of a source's current run.
 type runState struct {
 	begun atomic.Uint64 // how many runs have begun
@@ -36,6 +40,9 @@ type runState struct {
 	// pinnedBy is the sequence of the message that has brought the pin, if nobody has had that
 	// message before. It is 0 once a run has begun. Source.receiving guards it.
 	pinnedBy uint64
+
+	// awaited says that the last reset has not begun a run yet. Source.receiving guards it.
+	awaited bool
 
 	mu     sync.Mutex // never use the pin while this is held, because the pin's end takes it
 	next   uint64     // the number that the next delivery must have
@@ -53,7 +60,7 @@ func (s *Source) Assignments() uint64 { return 1 + s.run.begun.Load() }
 // s.receiving is locked.
 func (s *Source) addToRun(m *nats.Msg, pinID string) {
 	p := s.pin.Load()
-	isNewPin := p == nil || p.id != pinID
+	isNewPin := p == nil || p.id != pinID || pinID == ""
 	if isNewPin {
 		s.takePin(pinID)
 	} else if p.Err() != nil {
@@ -68,6 +75,7 @@ func (s *Source) addToRun(m *nats.Msg, pinID string) {
 	switch {
 	case isNewPin:
 		s.run.broken = true
+		s.run.awaited = false
 		s.run.pinnedBy = 0
 		if !d.redelivered {
 			s.run.pinnedBy = d.meta.Sequence.Stream
@@ -77,6 +85,7 @@ func (s *Source) addToRun(m *nats.Msg, pinID string) {
 		// Deliveries from before the reset may have arrived since, and have broken the run again.
 		s.loseNewestFirst(broker.ErrLost)
 		s.run.broken = false
+		s.run.awaited = false
 		s.run.pinnedBy = 0
 		s.run.begun.Add(1)
 
@@ -85,9 +94,29 @@ func (s *Source) addToRun(m *nats.Msg, pinID string) {
 	}
 	s.run.next = number + 1
 
+	// A message comes again if the worker holds it for longer than AckWait; see keepPin.
+	if d.redelivered {
+		s.monitor.redeliveries.add(number)
+		if s.holds(d.meta.Sequence.Stream) {
+			return
+		}
+	}
+
 	d.redelivered = d.redelivered || d.meta.Sequence.Stream <= s.run.deliveredBefore.Load()
 	s.track(d, time.Time{}, 0)
 	s.pull.buffered = append(s.pull.buffered, d)
+}
+
+// holds reports whether the message with this sequence of the stream has an unsettled delivery.
+func (s *Source) holds(sequence uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for d := range s.unsettled {
+		if d.meta.Sequence.Stream == sequence {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *Source) runIsBroken() bool {
@@ -102,6 +131,7 @@ func (s *Source) expectRun() {
 	defer s.run.mu.Unlock()
 	s.run.next = 1
 	s.run.broken = false
+	s.run.awaited = true
 }
 
 // breakRun has the next call of Receive reset the consumer. Until then, the deliveries that it has
@@ -146,8 +176,12 @@ func (s *Source) restoreOrder(ctx context.Context) error {
 		return nil
 	}
 
-	// A reset erases the evidence of lost messages, so the consumer's state is read first.
 	s.loseRun(broker.ErrLost)
+	if err := s.endRequestsForReset(ctx); err != nil {
+		return err
+	}
+
+	// A reset erases the evidence of lost messages, so the consumer's state is read first.
 	now, err := s.refresh(ctx)
 	if err != nil {
 		return asOutage(ctx, err)
@@ -156,19 +190,63 @@ func (s *Source) restoreOrder(ctx context.Context) error {
 		return err
 	}
 
+	// The pin has come with a message whose headers could not be read.
+	if p.id == "" && s.gotLastDelivery(now) {
+		p = s.takePin(now.pinID())
+		s.pull.usePin(p.id)
+	}
+
 	// A reset would interrupt a new owner.
-	if now.pinID() != p.id {
-		s.losePin()
-		s.pull.usePin("")
+	if p.id == "" || p.id != now.pinID() {
+		s.standBy()
 		return nil
 	}
 
+	s.pull.discardArrived()
+	s.pull.followLeader(now)
 	if err := s.reset(ctx); err != nil {
+		// A change of leader swallows the reset, and ends the pin.
+		if later, why := s.refresh(ctx); why == nil && s.pull.followLeader(later) {
+			s.standBy()
+			return nil
+		}
 		return asOutage(ctx, problem(s.js, err, "consumer %q of the stream %q can't be reset", s.config.Durable, s.config.Stream))
 	}
-	s.pull.forgetRequests() // a request whose deliveries were lost would seem open for ever
 	s.expectRun()
 	return nil
+}
+
+// standBy gives the pin up, and ends the requests that name it. s.receiving is locked.
+func (s *Source) standBy() {
+	s.losePin()
+	s.pull.usePin("")
+}
+
+// endRequestsForReset ends all requests, so that nothing is delivered during a reset.
+// s.receiving is locked.
+func (s *Source) endRequestsForReset(ctx context.Context) error {
+	s.pull.unsubscribe()
+	if !s.run.awaited {
+		return nil
+	}
+
+	// The last reset was in vain, probably because an ended request has taken its first delivery.
+	// Without a pause, the same would happen after each reset.
+	select {
+	case <-time.After(time.Until(s.pull.lastRequest.Add(endedRequestLasts))):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// gotLastDelivery reports whether the server's pin has come with the last delivery to this source.
+// Another source can only have got a pin with a later delivery.
+func (s *Source) gotLastDelivery(now snapshot) bool {
+	s.run.mu.Lock()
+	defer s.run.mu.Unlock()
+	isLast := now.consumer.Delivered.Consumer+1 == s.run.next
+	return isLast && now.consumer.NumAckPending > 0 && now.pinID() != ""
 }
 
 // reset sends the consumer back to its oldest unacknowledged message.
@@ -184,6 +262,7 @@ func (s *Source) reset(ctx context.Context) error {
 	after.Delivered.Consumer = 0
 	s.monitor.last.consumer = &after
 	s.monitor.possibleLoss = possibleLoss{}
+	s.monitor.redeliveries.reset()
 
 	// No handler has seen the message that has brought the pin, so it can't have caused a crash.
 	delivered := before.Delivered.Stream

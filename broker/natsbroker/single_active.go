@@ -1,6 +1,7 @@
 package natsbroker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -20,6 +21,9 @@ import (
 // priorityGroup names the group of a consumer that EnsureConsumer creates.
 const priorityGroup = "yekbar"
 
+// metaVersion has the server's version in the metadata of streams and consumers, from 2.11 on.
+const metaVersion = "_nats.ver"
+
 // setPinned makes a new consumer's configuration fit SingleActive.
 func (c SourceConfig) setPinned(ctx context.Context, js jetstream.JetStream, config *jetstream.ConsumerConfig) error {
 	stream, err := js.Stream(ctx, c.Stream)
@@ -31,21 +35,37 @@ func (c SourceConfig) setPinned(ctx context.Context, js jetstream.JetStream, con
 	config.PriorityPolicy = jetstream.PriorityPolicyPinned
 	config.PriorityGroups = []string{priorityGroup}
 	config.PinnedTTL = config.AckWait
-	return c.checkCanReset(stream.CachedInfo().Config.Metadata)
+
+	// A new consumer has as many replicas as its stream.
+	have := stream.CachedInfo().Config
+	return c.checkCanReset(have.Metadata, have.Replicas > 1)
 }
 
-// checkCanReset refuses a server that can't reset a consumer. metadata is that of a stream or a
-// consumer. It names the server that has the stream, which a leaf node's connection doesn't.
-func (c SourceConfig) checkCanReset(metadata map[string]string) error {
-	version := metadata["_nats.ver"]
-	if isAtLeast(version, 2, 14, 0) {
-		return nil
+// checkCanReset refuses a server that can't reset a consumer safely. metadata is that of a stream
+// or a consumer. It names the server that has the stream, which a leaf node's connection doesn't.
+func (c SourceConfig) checkCanReset(metadata map[string]string, replicated bool) error {
+	version := metadata[metaVersion]
+	switch {
+	case !isAtLeast(version, 2, 14, 0):
+		return fmt.Errorf("yekbar/broker/natsbroker: single_active needs nats-server 2.14 or later, but the server of the stream %q is %s: upgrade it. "+
+			"Until then, keep the order with one process, worker.Config.SingleProcess and max_ack_pending=1", c.Stream, cmp.Or(version, "2.10 or older"))
+
+	case replicated && !resetsReplicasSafely(version):
+		return fmt.Errorf("yekbar/broker/natsbroker: with single_active, nats-server %s can skip messages of the replicated stream %q: upgrade the cluster to 2.14.10 or a later 2.14, or to 2.15.3 or later",
+			version, c.Stream)
 	}
-	if version == "" {
-		version = "2.10 or older"
+	return nil
+}
+
+// resetsReplicasSafely reports whether a server of this version stops delivering while the replicas
+// of a consumer agree on a reset. Other servers store such a delivery after the reset, so that the
+// next leader skips the messages before it. A client can't rule that out: with a filter, even the
+// request of a standby moves the consumer.
+func resetsReplicasSafely(version string) bool {
+	if isAtLeast(version, 2, 15, 0) {
+		return isAtLeast(version, 2, 15, 3)
 	}
-	return fmt.Errorf("yekbar/broker/natsbroker: single_active needs nats-server 2.14 or later, but the server of the stream %q is %s: upgrade it. "+
-		"Until then, keep the order with one process, worker.Config.SingleProcess and max_ack_pending=1", c.Stream, version)
+	return isAtLeast(version, 2, 14, 10)
 }
 
 // isAtLeast reports whether a server's version is not older than major.minor.patch.
@@ -58,7 +78,7 @@ func isAtLeast(version string, major, minor, patch int) bool {
 // checkSingleActive returns an error if the order can't be kept with this consumer.
 func (c SourceConfig) checkSingleActive(now snapshot) error {
 	info := now.consumer.Config
-	if err := c.checkCanReset(info.Metadata); err != nil {
+	if err := c.checkCanReset(info.Metadata, now.consumerIsReplicated()); err != nil {
 		return err
 	}
 

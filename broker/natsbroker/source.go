@@ -188,6 +188,7 @@ func NewSource(ctx context.Context, js jetstream.JetStream, c SourceConfig) (*So
 		unsettled: map[*delivery]struct{}{},
 		pull:      newPull(js, c, consumer),
 	}
+	s.pull.followLeader(now)
 	s.ackWait.Store(int64(consumer.AckWait))
 	s.pinTTL.Store(int64(consumer.PinnedTTL))
 

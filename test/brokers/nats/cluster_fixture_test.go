@@ -36,9 +36,15 @@ type cluster struct {
 // startCluster returns when the cluster can store streams with three replicas.
 func startCluster(t testing.TB) *cluster {
 	t.Helper()
+	return startClusterOf(t, servers.Newest)
+}
+
+// startClusterOf is startCluster with a release of the server, such as "2.14.10".
+func startClusterOf(t testing.TB, release string) *cluster {
+	t.Helper()
 	c := &cluster{byName: map[string]*servers.Server{}}
 	var hosts []string
-	for i, s := range servers.StartNATSCluster(t, 3) {
+	for i, s := range servers.StartNATSClusterWith(t, 3, servers.Options{Version: release}) {
 		c.byName[fmt.Sprintf("yekbar%d", i+1)] = s
 		hosts = append(hosts, strings.TrimPrefix(s.URL(), "nats://"))
 	}

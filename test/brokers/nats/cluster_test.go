@@ -217,3 +217,21 @@ func TestAChangeOfLeaderIsNoOutage(t *testing.T) {
 		}
 	}
 }
+
+func TestQuickChangesOfLeaderAreNoOutage(t *testing.T) {
+	servers.Long(t)
+	t.Parallel()
+	cluster := startCluster(t)
+	for _, singleActive := range []bool{false, true} {
+		s := cluster.subscribe(t, natsbroker.SourceConfig{AckWait: servers.LongLease, SingleActive: singleActive})
+		source := s.openSource(t)
+		for round := 1; round <= 4; round++ {
+			received := receiveInBackground(t.Context(), source)
+			for range 3 {
+				s.changeLeader(t)
+			}
+			s.publish(t, round)
+			brokersuite.Ack(t, wantReceipt(t, received, fmt.Sprint("m-", round))...)
+		}
+	}
+}

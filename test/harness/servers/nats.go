@@ -71,10 +71,11 @@ func findGo() (string, error) {
 
 // oldestNATS is the server that Options.Version Oldest builds. VersionsVariable does not
 // choose it, because the tests of newer features would fail.
-const oldestNATS = "v2.10.7"
+const oldestNATS = "2.10.7"
 
-// buildNATS builds the server, once for each version, and returns the program.
-func buildNATS(ctx context.Context, f *folder, oldest bool) (string, error) {
+// buildNATS builds the server, once for each version, and returns the program. release is
+// Options.Version.
+func buildNATS(ctx context.Context, f *folder, release string) (string, error) {
 	goTool, err := findGo()
 	if err != nil {
 		return "", err
@@ -93,8 +94,11 @@ func buildNATS(ctx context.Context, f *folder, oldest bool) (string, error) {
 			return cmd
 		})
 	}
-	version, target := oldestNATS, natsModule+"@"+oldestNATS
-	if !oldest {
+	if release == Oldest {
+		release = oldestNATS
+	}
+	version, target := "v"+release, natsModule+"@v"+release
+	if release == "" || release == Newest {
 		out, err := run("list", "-m", "-f", "{{.Version}}", natsModule)
 		if err != nil {
 			return "", err
@@ -124,6 +128,12 @@ func buildNATS(ctx context.Context, f *folder, oldest bool) (string, error) {
 // seconds in which it elects leaders. Set the replicas of your streams yourself.
 func StartNATSCluster(t testing.TB, n int) []*Server {
 	t.Helper()
+	return StartNATSClusterWith(t, n, Options{})
+}
+
+// StartNATSClusterWith is StartNATSCluster with options for each server.
+func StartNATSClusterWith(t testing.TB, n int, o Options) []*Server {
+	t.Helper()
 	nodes := make([]natsNode, n)
 	for i := range nodes {
 		var errs [2]error
@@ -132,7 +142,7 @@ func StartNATSCluster(t testing.TB, n int) []*Server {
 		need(t, errors.Join(errs[:]...))
 	}
 	return startTogether(t, KindNATS, n, func(ctx context.Context, f *folder, dir string, node int) (plan, error) {
-		return planNATSNode(ctx, f, dir, Options{}, nodes, node)
+		return planNATSNode(ctx, f, dir, o, nodes, node)
 	})
 }
 
@@ -151,7 +161,7 @@ func planNATSNode(ctx context.Context, f *folder, dir string, o Options, nodes [
 	if o.Language != "" {
 		return plan{}, errors.New("servers: NATS has messages in English only, so leave Options.Language empty")
 	}
-	program, err := buildNATS(ctx, f, o.Version == Oldest)
+	program, err := buildNATS(ctx, f, o.Version)
 	if err != nil {
 		return plan{}, err
 	}

@@ -43,7 +43,8 @@ type Options struct {
 	Upstream string
 	// Version is Newest, Oldest or a series such as "8.4", for a test that needs this
 	// version from conda-forge. By default VersionsVariable decides. Only PostgreSQL,
-	// MySQL, RabbitMQ, Redis and Valkey have it. NATS has only Oldest, from its Go module.
+	// MySQL, RabbitMQ, Redis and Valkey have it. NATS has Oldest or a release such as
+	// "2.14.10", from its Go module.
 	Version string
 }
 
