@@ -7,28 +7,40 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
+
+	"github.com/yekbar-go/yekbar/internal/run/bodylimit"
 )
 
-// readBody returns the request's whole body, or the answer that refuses the request.
+// bodyOf returns r.Body, which can be nil in a test.
+func bodyOf(r *http.Request) io.ReadCloser {
+	if r.Body == nil {
+		return http.NoBody
+	}
+	return r.Body
+}
+
+// readBody returns the request's whole body, or the answer that refuses the request. from is
+// r.Body behind the limits for its size.
 //
 // Middleware may have read the body, or its start, and may pass on what it found in the
 // context. Requests that differ only there would look the same, and get each other's
 // answer. So such a request is refused.
-func (h *Handler[Tx]) readBody(w http.ResponseWriter, r *http.Request) ([]byte, *problem) {
+func (h *Handler[Tx]) readBody(r *http.Request, from io.Reader) ([]byte, *problem) {
 	if r.ContentLength > h.config.MaxBody {
 		return nil, bodyTooLarge.withLimit(h.config.MaxBody)
 	}
-	reader := r.Body
-	if reader == nil {
-		reader = http.NoBody
-	}
+	reader := bodyOf(r)
 	begun, _ := hasBegun(sourceOf(reader, false))
-	body, err := io.ReadAll(http.MaxBytesReader(w, reader, h.config.MaxBody))
+	body, err := io.ReadAll(from)
 	var large *http.MaxBytesError
 	var network net.Error
 	switch {
 	case errors.As(err, &large): // middleware may have a lower limit
 		return nil, bodyTooLarge.withLimit(large.Limit)
+	case errors.Is(err, bodylimit.ErrFull):
+		h.overload.refused(r.Context(), h.config.Logger.With("handler", h.consumer.Name()), err)
+		h.figures.countRefused()
+		return nil, unavailable
 	case errors.As(err, &network) && network.Timeout():
 		return nil, slowBody
 	case errors.Is(err, http.ErrBodyReadAfterClose), err == nil && lacksBytes(r, reader, int64(len(body)), begun):

@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"slices"
 	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/run/bodylimit"
 	"github.com/yekbar-go/yekbar/internal/run/hang"
 	"github.com/yekbar-go/yekbar/internal/run/mark"
 	"github.com/yekbar-go/yekbar/internal/run/standstill"
@@ -46,6 +46,8 @@ type Handler[Tx any] struct {
 	figures  figures
 	warnings warning.Set
 	hangs    hang.Watch
+	bodies   bodylimit.Limit
+	overload overloadLog
 }
 
 // New returns a Handler that calls serve for each new key. It reports all problems
@@ -62,7 +64,7 @@ func New[Tx any](name string, s yekbar.Store[Tx], serve HandlerFunc[Tx], c Confi
 	}
 	c = c.withDefaults()
 	h := &Handler[Tx]{store: s, can: abilities.Of(s), serve: serve, config: c}
-	consumer, err := yekbar.NewResultConsumer(name, s, h.call, yekbar.Config{
+	consumer, err := yekbar.NewResultConsumer(name, withLine(s, h.can), h.call, yekbar.Config{
 		Scope: callerOf, Fingerprint: fingerprint,
 		Timeout: c.Timeout, ClaimWait: c.ClaimWait, Retention: c.Retention, Observer: c.Observer,
 		Logger: c.Logger,
@@ -71,6 +73,7 @@ func New[Tx any](name string, s yekbar.Store[Tx], serve HandlerFunc[Tx], c Confi
 		return nil, fmt.Errorf("yekbar/httpkey: can't create handler %q: %w", name, err)
 	}
 	h.consumer = consumer
+	h.bodies.Max = c.totalBodyBytes()
 	h.routes = routes{can: h.can, name: name, retention: c.Retention, timeout: consumer.Timeout(), turn: make(chan struct{}, 1)}
 	h.figures.init(name, h.can, c, h.Warnings)
 	return h, nil
@@ -117,14 +120,22 @@ var errRefused = errors.New("yekbar/httpkey: rolled back, because the answer's s
 //	422  the key was used for a request with another path, query or body
 //	500  the HandlerFunc failed; middleware has read the body; or the result of
 //	     Config.Caller doesn't stand for one client
-//	503  the database is unavailable or busy, or the HandlerFunc took longer than
-//	     Config.Timeout (with Retry-After)
+//	503  the database is unavailable or busy; too many requests are open; or the
+//	     HandlerFunc took longer than Config.Timeout (with Retry-After)
+//
+// Up to 2,000 requests wait for the connections of one pool, each for up to Config.Timeout.
+// They are served in their order. But once clients give up during their transactions, requests
+// that have waited about as long are passed over.
 //
 // If the client disconnects before COMMIT, the change is rolled back. If the
 // HandlerFunc panics, the change is rolled back and ServeHTTP panics with the same
 // value.
 func (h *Handler[Tx]) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	m, refused := h.readRequest(w, r)
+	// The body stays in memory until the request is answered, so it counts for that long.
+	body := h.bodies.Count(http.MaxBytesReader(w, bodyOf(r), h.config.MaxBody))
+	defer body.Release()
+
+	m, refused := h.readRequest(w, r, body)
 	if refused != nil {
 		refused.send(w)
 		return
@@ -243,12 +254,13 @@ func (h *Handler[Tx]) answerError(w http.ResponseWriter, x *exchange, err error)
 		return
 	case p == commitUnknown:
 		log.WarnContext(ctx, "a request may have been committed; a repeat of its client finds out", "error", err)
+	case p == unavailable && (ctx.Err() != nil || standstill.Of(ctx).Recovering()):
+		// The client has disconnected, or the log has the cause.
+		log.DebugContext(ctx, "a request was not carried out; its client may repeat it", "error", err)
+	case p == unavailable && isOverload(err):
+		h.overload.refused(ctx, log, err)
 	case p == unavailable:
-		level := slog.LevelWarn
-		if ctx.Err() != nil || standstill.Of(ctx).Recovering() {
-			level = slog.LevelDebug // the client has disconnected, or the log has the cause
-		}
-		log.Log(ctx, level, "a request was not carried out; its client may repeat it", "error", err)
+		log.WarnContext(ctx, "a request was not carried out; its client may repeat it", "error", err)
 	case p == unclear:
 		log.ErrorContext(ctx, "a request may have taken effect in part", "error", err)
 	case p == failed && errors.As(err, &panicked) && panicked.Value != nil:

@@ -45,7 +45,7 @@ func (f *figures) count(m *yekbar.Message, x *exchange, result yekbar.Result, er
 	f.writer.Touch()
 }
 
-// countRefused counts a request that has failed before its transaction, by a mistake of the service.
+// countRefused counts a request that has failed before its transaction, by no fault of its client.
 func (f *figures) countRefused() {
 	f.failed.Add(1)
 	f.writer.Touch()

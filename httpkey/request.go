@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
+	"io"
 	"net/http"
 	"regexp"
 	"strings"
@@ -29,7 +30,7 @@ const callerHeader = "Caller"
 // If the request must be refused, it returns the answer instead. It checks the
 // headers before it reads the body. So a client that expects 100 Continue doesn't
 // send a body that would be refused.
-func (h *Handler[Tx]) readRequest(w http.ResponseWriter, r *http.Request) (*yekbar.Message, *problem) {
+func (h *Handler[Tx]) readRequest(w http.ResponseWriter, r *http.Request, from io.Reader) (*yekbar.Message, *problem) {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace:
 		w.Header().Set("Allow", "POST, PUT, PATCH, DELETE")
@@ -64,7 +65,7 @@ func (h *Handler[Tx]) readRequest(w http.ResponseWriter, r *http.Request) (*yekb
 	case key == "":
 		key = rand.Text() // no other request has it
 	}
-	body, refused := h.readBody(w, r)
+	body, refused := h.readBody(r, from)
 	if refused != nil {
 		return nil, refused
 	}

@@ -21,8 +21,8 @@ func TestLimitOfAllBodiesTogether(t *testing.T) {
 	} {
 		test.config.Topic, test.config.Unsigned = "t", "a test"
 		s, err := New(test.config)
-		if err != nil || s.bodies.max != test.room {
-			t.Errorf("%+v: all bodies together may have %d bytes, want %d (%v)", test.config, s.bodies.max, test.room, err)
+		if err != nil || s.bodies.Max != test.room {
+			t.Errorf("%+v: all bodies together may have %d bytes, want %d (%v)", test.config, s.bodies.Max, test.room, err)
 		}
 	}
 
@@ -30,7 +30,7 @@ func TestLimitOfAllBodiesTogether(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.bodies.max = 10
+	s.bodies.Max = 10
 	post := func(body string) int {
 		w := httptest.NewRecorder()
 		s.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/", strings.NewReader(body)))
@@ -51,7 +51,7 @@ func TestLimitOfAllBodiesTogether(t *testing.T) {
 	if got := <-first; got != http.StatusNoContent {
 		t.Errorf("the first body is answered %d, want 204", got)
 	}
-	if used := s.bodies.used.Load(); used != 0 {
+	if used := s.bodies.Used(); used != 0 {
 		t.Errorf("%d bytes are still counted after the last request", used)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/run/bodylimit"
 	"github.com/yekbar-go/yekbar/internal/run/hang"
 	"github.com/yekbar-go/yekbar/push"
 )
@@ -89,7 +90,7 @@ type Source struct {
 	queue             *push.Source
 	keys              []key   // parsed from Config.Secrets
 	server            *server // only with OpenSource
-	bodies            bodyLimit
+	bodies            bodylimit.Limit
 	longestRedelivery time.Duration // Capabilities.LongestRedelivery
 	warnUnencoded     sync.Once     // warns of the first event whose attributes are not percent-encoded
 	unencoded         atomic.Bool   // such an event has come
@@ -142,7 +143,7 @@ func New(c Config) (*Source, error) {
 		queue:             queue,
 		config:            c,
 		keys:              keys,
-		bodies:            bodyLimit{max: totalBodyBytes},
+		bodies:            bodylimit.Limit{Max: totalBodyBytes},
 		longestRedelivery: longestRedelivery,
 		inProgress:        map[string]bool{},
 		drained:           make(chan struct{}),
