@@ -19,10 +19,14 @@ var (
 	errClosed    = fmt.Errorf("%w, because the worker has ended (%w)", ErrAgain, broker.ErrClosed)
 	errGivenBack = fmt.Errorf("%w, because the worker is stopping or can't store it", ErrAgain)
 	errQueueWait = fmt.Errorf("%w, because no worker took it within QueueWait", ErrAgain)
+	errFull      = fmt.Errorf("%w, because %d calls wait for the worker already", ErrAgain, mostWaiting)
 	errLease     = fmt.Errorf("%w, because its lease is over", ErrAgain)
 	errBehind    = fmt.Errorf("%w, behind an earlier one of its call", ErrAgain)
 	errEmpty     = errors.New("yekbar/push: an Item is empty: set Message, or Err and Raw")
 )
+
+// mostWaiting limits the calls in the queue, for callers that nothing else slows down.
+const mostWaiting = 10_000
 
 func cancelled(ctx context.Context) error { return fmt.Errorf("%w: %w", ErrAgain, ctx.Err()) }
 
@@ -34,7 +38,8 @@ func cancelled(ctx context.Context) error { return fmt.Errorf("%w: %w", ErrAgain
 // ends, the handler is cancelled, which counts as no attempt. So give it more time than
 // yekbar.Config.Timeout. The handler doesn't get the values of ctx.
 //
-// With Config.MaxAttempts, the worker parks a message that can't wait.
+// While 10,000 calls wait, further ones fail at once. With Config.MaxAttempts they don't:
+// the worker then parks a message that can't wait.
 func (s *Source) Handle(ctx context.Context, it Item) error { return s.HandleAll(ctx, it)[0] }
 
 // HandleAll is Handle for several messages, and returns a result for each. They may run at the
@@ -112,6 +117,11 @@ func (s *Source) enqueue(ctx context.Context, items []Item) (*call, error) {
 		return nil, cancelled(ctx)
 	}
 
+	// A refusal would use up one delivery of a broker with a limit. Its worker parks what can't wait.
+	if len(s.queue) >= mostWaiting && s.config.MaxAttempts == 0 {
+		return nil, errFull
+	}
+
 	s.calls.Add(1)
 	s.open[c] = true
 	s.queue = append(s.queue, c)
@@ -140,6 +150,10 @@ func (c *call) wait(ctx context.Context) {
 	case <-ctx.Done():
 		s.mu.Lock()
 		defer s.mu.Unlock()
+
+		if c.taken > 0 && c.open > 0 {
+			s.patience.GaveUp(c.arrivedAt)
+		}
 		c.loseFrom(0, cancelled(ctx))
 	}
 }
@@ -147,10 +161,15 @@ func (c *call) wait(ctx context.Context) {
 // loseFrom takes the call out of the queue, and ends its open deliveries from the index first on.
 // first is 0 for all of them, or c.taken for those in the queue. The caller holds source.mu.
 func (c *call) loseFrom(first int, why error) {
-	if c.taken < len(c.deliveries) {
-		c.taken = len(c.deliveries)
-		c.source.queue = slices.DeleteFunc(c.source.queue, func(other *call) bool { return other == c })
+	s := c.source
+	if s.current == c {
+		s.current = nil
+	} else if c.taken == 0 {
+		if i := slices.Index(s.queue, c); i >= 0 { // Close empties the queue first
+			s.removeCall(i)
+		}
 	}
+	c.taken = len(c.deliveries)
 
 	// The worker notices each loss at once. So the last delivery is lost first, or the worker could
 	// start it in place of an earlier one.

@@ -31,8 +31,8 @@
 // worker.Config.SingleProcess. To prevent it for all messages, use worker.Strict, and set
 // Config.Order to broker.Total.
 //
-// Simultaneous calls have no order. After an error, pass that message again before the later
-// ones of its key.
+// Simultaneous calls have no order: under overload, a new call can overtake one that is about to
+// be given up. After an error, pass that message again before the later ones of its key.
 //
 // # After a restore of the database
 //

@@ -5,12 +5,14 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/adapter"
 	"github.com/yekbar-go/yekbar/internal/run/hang"
+	"github.com/yekbar-go/yekbar/internal/run/patience"
 )
 
 // How the adapter works
@@ -30,6 +32,12 @@ import (
 //
 // So Ack doesn't reach the broker. A message is acknowledged only when the caller has told its
 // broker, after step 4. Likewise, only the caller can have a message delivered again.
+//
+// # Overload
+//
+// The first call in a long queue is about to be given up, and the worker's time for it would be
+// wasted. So once that has happened, Receive passes over such calls; see package patience. It doesn't
+// if the broker has an order. The queue has at most mostWaiting calls.
 //
 // # A lost connection
 //
@@ -78,15 +86,17 @@ type Source struct {
 	endClient  context.CancelFunc
 
 	mu          sync.Mutex
-	changed     chan struct{}  // closed and replaced when Receive must look again
-	queue       []*call        // calls with deliveries that Receive has not returned
-	open        map[*call]bool // calls with deliveries that have no result
-	lastCall    time.Time      // when the latest call arrived
-	watched     int            // how many items without an Attempt were marked as redelivered
-	started     bool           // Receive has been called
-	looping     bool           // the goroutine of Loop is running
-	loopEnded   error          // why Loop has ended; the next Receive returns it
-	unreachable error          // the error of the last Probe, until a call arrives
+	changed     chan struct{}     // closed and replaced when Receive must look again
+	queue       []*call           // calls of which Receive has returned nothing, the oldest first
+	current     *call             // the call of which Receive has returned only a part, or nil
+	patience    patience.Estimate // how long callers wait
+	open        map[*call]bool    // calls with deliveries that have no result
+	lastCall    time.Time         // when the latest call arrived
+	watched     int               // how many items without an Attempt were marked as redelivered
+	started     bool              // Receive has been called
+	looping     bool              // the goroutine of Loop is running
+	loopEnded   error             // why Loop has ended; the next Receive returns it
+	unreachable error             // the error of the last Probe, until a call arrives
 	closed      bool
 
 	hangs hang.Watch
@@ -170,12 +180,12 @@ func (s *Source) poll(ctx context.Context, limit int) (deliveries []broker.Deliv
 	}
 	s.startClient()
 
-	if len(s.queue) == 0 {
+	if !s.hasWaiting() {
 		return nil, s.changed, s.unreachable
 	}
 
 	size := 0
-	for len(s.queue) > 0 {
+	for s.hasWaiting() {
 		isFull := len(deliveries) >= limit || size >= broker.ReceiveBytes
 		if isFull {
 			break
@@ -189,19 +199,45 @@ func (s *Source) poll(ctx context.Context, limit int) (deliveries []broker.Deliv
 	return deliveries, nil, nil
 }
 
-// dequeue takes the next delivery of the first call in the queue. The caller holds s.mu.
+// dequeue takes the next delivery of the current call, or begins the next call. The caller holds s.mu.
 func (s *Source) dequeue() *delivery {
-	c := s.queue[0]
+	if s.current == nil {
+		i := s.nextCall()
+		s.current = s.queue[i]
+		s.removeCall(i)
+	}
+
+	c := s.current
 	d := c.deliveries[c.taken]
 	c.taken++
-
 	if c.taken == len(c.deliveries) {
-		// The queue's array would otherwise keep the call and its payloads in memory.
-		s.queue[0] = nil
-		s.queue = s.queue[1:]
+		s.current = nil
 	}
 	return d
 }
+
+// nextCall returns the index of the call that the worker gets next. The caller holds s.mu.
+func (s *Source) nextCall() int {
+	if s.config.Order != broker.Unordered || s.config.KeyAffinity {
+		return 0
+	}
+	return s.patience.Next(len(s.queue), func(i int) time.Time { return s.queue[i].arrivedAt })
+}
+
+// removeCall takes a call out of the queue. The caller holds s.mu.
+func (s *Source) removeCall(i int) {
+	if i > 0 {
+		s.queue = slices.Delete(s.queue, i, i+1)
+		return
+	}
+
+	// The queue's array would otherwise keep the call and its payloads in memory.
+	s.queue[0] = nil
+	s.queue = s.queue[1:]
+}
+
+// hasWaiting reports whether Receive has a delivery to return. The caller holds s.mu.
+func (s *Source) hasWaiting() bool { return s.current != nil || len(s.queue) > 0 }
 
 // Close makes all open and later calls fail. When they have answered, it ends Loop and waits
 // for it. The worker calls it.
