@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/records/deepcopy"
 )
 
 // watchedAtStart is how many items without an Attempt count as redelivered. Item.Attempt says why.
@@ -42,6 +43,7 @@ func (d *delivery) begin() {
 	// worker may still be reading it then.
 	d.item.Message = d.item.copyMessage()
 	d.item.Raw = slices.Clone(d.item.Raw)
+	deepcopy.SharePayload(d.item.Message, d.item.Raw)
 	d.place = sync.OnceValue(d.item.place)
 	if d.item.Message != nil {
 		markCredentials(d.item.Message)

@@ -2,6 +2,7 @@
 package deepcopy
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
@@ -19,4 +20,15 @@ func Message(m yekbar.Message) yekbar.Message {
 		m.Header[i].Value = slices.Clone(field.Value)
 	}
 	return m
+}
+
+// SharePayload saves memory if raw contains the payload of m: the payload becomes that part of raw.
+// Neither may be changed afterwards. m may be nil.
+func SharePayload(m *yekbar.Message, raw []byte) {
+	if m == nil || len(m.Payload) == 0 {
+		return
+	}
+	if start := bytes.Index(raw, m.Payload); start >= 0 {
+		m.Payload = slices.Clip(raw[start : start+len(m.Payload)])
+	}
 }
