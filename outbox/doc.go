@@ -59,8 +59,12 @@
 //
 // An outage of a destination, or of one of its topics, counts no attempts. The
 // relay tries again now and then, and goes on with other destinations and
-// topics. If one message meets outages while others of its topic get through,
-// it breaks the receiver itself, and each outage counts as an attempt.
+// topics.
+//
+// Some servers answer a bad message as if they had an outage. So the relay sends
+// a message alone if the server has hung up on it (broker.ErrHungUp), or if it
+// meets outages while others of its topic get through. If it keeps failing
+// then, its attempts count.
 //
 // An error that the publisher marks with yekbar.Permanent makes the message dead
 // at once. A pause that it asks for by yekbar.RetryAfter is kept.

@@ -43,6 +43,7 @@ type destination struct {
 	causes      warning.Causes    // the causes of the outage that were logged
 	probing     bool              // a probe is running
 	backlog     *backlogWatch     // nil unless the relay has stood aside in this outage
+	trials      trials            // of messages that may cause outages
 }
 
 const (
@@ -70,6 +71,7 @@ func newDestination(p broker.Publisher, name string, c RelayConfig) *destination
 		sequences: map[string]*sequence{},
 		capacity:  batchesInMemory * c.InFlight * c.Batch,
 		topics:    map[string]*topic{},
+		trials:    trials{suspects: map[int64]*suspect{}},
 	}
 }
 

@@ -30,6 +30,8 @@ type topic struct {
 	admitsOne bool    // one more row may come into memory, for a probe
 	empty     bool    // the last probe found no row in memory
 
+	allowsTrial bool // the last probe found only suspects, so a trial takes its place
+
 	silentSince time.Time // when the first unanswered call began; zero: there is none
 
 	// These fields are for breaksReceiver.
@@ -138,9 +140,9 @@ func (l *loop) noteAnswers(d *destination, results map[string]*topicResult, bega
 	}
 }
 
-// breaksReceiver notes an outage of a message, and reports whether it counts as a failed attempt.
-// It counts if the message had an outage before, and other messages of its topic have got an
-// answer since then. Such a message breaks the receiver itself, and would be repeated for ever.
+// breaksReceiver notes an outage of a message, and reports whether the message seems to be the
+// cause: it had an outage before, and other messages of its topic have got an answer since then.
+// A message that breaks the receiver itself would be repeated for ever.
 func (d *destination) breaksReceiver(e *entry, err error, messagesInCall int) bool {
 	_, asksForPause := yekbar.RetryPause(err)
 	if asksForPause || !yekbar.CountsAsAttempt(err) {
@@ -158,28 +160,30 @@ func (d *destination) breaksReceiver(e *entry, err error, messagesInCall int) bo
 	return hadOutage && t.answered.After(lastOutage)
 }
 
-// forgetOutageOf removes the note of breaksReceiver about a message that is sent or dead.
+// forgetOutageOf removes the notes about the outages of a message that is sent or dead.
 func (d *destination) forgetOutageOf(e *entry) {
+	delete(d.trials.suspects, e.Position)
 	if t := d.topics[e.Message.Topic]; t != nil {
 		delete(t.outages, e.Position)
 	}
 }
 
 // updateTopics decides which topics are unavailable after a call.
-func (l *loop) updateTopics(d *destination, results map[string]*topicResult, now time.Time) {
+func (l *loop) updateTopics(d *destination, results map[string]*topicResult, wasTrial bool, now time.Time) {
 	for name, r := range results {
 		t := d.topics[name]
 		if t == nil {
 			continue
 		}
 
-		// A call that fails during the pause was already running when the outage began. It doesn't
-		// lengthen the pause.
-		pausing := t.unavailable() && now.Before(t.backoff.until)
+		// An ordinary call that fails during the pause was already running when the outage began. It
+		// doesn't lengthen the pause.
+		pausing := t.unavailable() && now.Before(t.backoff.until) && !wasTrial
 		if pausing && !r.answered {
 			continue
 		}
 
+		t.allowsTrial = false
 		if r.answered && r.pause == 0 {
 			l.topicAvailable(d, name, t)
 		} else {
@@ -264,11 +268,12 @@ func (d *destination) readTopicAgain(t *topic) {
 	}
 }
 
-// dropTopic drops the rows of an unavailable topic from memory, except for a few for probes.
+// dropTopic drops the rows of an unavailable topic from memory, except for its suspects, and a few
+// for probes.
 func (l *loop) dropTopic(d *destination, name string, t *topic) {
 	seen := 0
 	isSurplus := func(e *entry) bool {
-		if e.Message.Topic != name {
+		if e.Message.Topic != name || d.trials.has(e.Row) {
 			return false
 		}
 		seen++
@@ -324,10 +329,21 @@ func (l *loop) probe(d *destination, now time.Time) {
 	// Each topic is removed from due with its first row, so it gets only one.
 	const perKey = 1
 	entries := l.take(d, d.batch, perKey, func(row *Row) bool {
+		if d.trials.has(row) {
+			return false
+		}
 		_, ok := due[row.Message.Topic]
 		delete(due, row.Message.Topic)
 		return ok
 	})
+
+	// The outage of a topic goes on while a suspect waits for it. Its trial tests the topic.
+	for _, row := range l.waitingSuspects(d) {
+		if t := due[row.Message.Topic]; t != nil {
+			t.allowsTrial = true
+			t.empty = false
+		}
+	}
 
 	// The remaining topics got no row from memory, so the scan must find a row for each.
 	for _, t := range due {
@@ -344,6 +360,6 @@ func (l *loop) probe(d *destination, now time.Time) {
 
 	if len(entries) > 0 {
 		d.probing = true
-		l.send(d, entries, func() { d.probing = false })
+		l.send(d, &publishCall{entries: entries}, func() { d.probing = false })
 	}
 }

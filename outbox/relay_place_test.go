@@ -112,7 +112,8 @@ func TestTopicIsForgottenAfterADeadMessage(t *testing.T) {
 	e := &entry{Row: &Row{Position: 7, Lane: ours, Message: yekbar.Message{ID: "m", Topic: "t"}}, to: d, complete: true}
 	answer := func(err error) {
 		l.publishing[1]++
-		l.handleResults(d, []*entry{e}, time.Now(), err)
+		d.trials.lastWasConfirmed = true
+		l.handleResults(d, &publishCall{entries: []*entry{e}, isTrial: true, began: time.Now()}, err)
 	}
 	answer(broker.ErrOutage)
 	d.topics["t"].answered = time.Now().Add(time.Second) // another message gets through

@@ -189,6 +189,7 @@ func (p *process) checkHeld(it *item, h *yekbar.HeldMessage) {
 // checkSettled checks the results that a relay records.
 func (w *world) checkSettled(settled []outbox.Settled) {
 	for _, s := range settled {
+		w.checkBlame(s)
 		switch it := w.items[s.Message.ID]; {
 		case it == nil:
 		case s.Sent && it.done == 0:

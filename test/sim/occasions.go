@@ -21,6 +21,7 @@ var occasions = map[string]uint64{
 	"a process stood still":                       200,
 	"a process stops in a partition":              200,
 	"a relay stands aside":                        200,
+	"a row dies of hang-ups":                      200,
 	"a last attempt fails":                        200,
 	"a self-pause defers the last attempt":        5000,
 	"a former owner keeps its messages":           200,

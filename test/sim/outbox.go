@@ -69,6 +69,9 @@ func (p *process) checkRelayHealth(row yekbar.WorkerMinute) {
 	// A slow try to open the publisher can last for 30 s, whatever the Lease is.
 	atEase := p.relayAtEase() && time.Since(p.troubledAt) > 35*time.Second
 
+	// A hang-up is an outage until the relay has found its cause.
+	atEase = atEase && time.Since(p.hungUpAt) > 35*time.Second
+
 	// A relay that stands aside publishes nothing. So it reports its outage until it has seen what
 	// the other relays do, which can take a Lease and two looks.
 	hasSeenOthers := time.Since(p.stoodAsideAt) > p.relay.Lease+45*time.Second
@@ -132,6 +135,9 @@ func (b publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
 	err := do(ctx, p, sends, "publish "+strings.Join(ids, " "), func(context.Context) (err error) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
+		if p.hangsUp(ms) {
+			return broker.ErrHungUp
+		}
 		result, failed := &broker.PublishError{Failed: map[int]error{}}, map[string]error{}
 		for i, m := range ms {
 			if failed[m.OrderingKey] == nil || m.OrderingKey == "" || !p.keepsOrder {

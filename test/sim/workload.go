@@ -294,6 +294,7 @@ func (p *process) change(ctx context.Context, tx any, it *item, corrected bool) 
 			if rows = append(rows, &yekbar.Message{ID: r.id, Topic: topic, OrderingKey: r.key, Payload: []byte(r.name)}); p.routes {
 				line += topic // two destinations have no common order
 			}
+			p.atCommit(tx, func() { p.mayRefuseRow(r) })
 			p.atCommit(tx, func() { p.add(r, line) })
 			if !bySQL {
 				p.expectLink(ctx, tx, r, topic)

@@ -38,6 +38,7 @@ type world struct {
 	brokenUntil time.Time            // the consumer's release is broken
 	hot         map[string]bool      // by operation: it meets far more faults than others
 	outages     int
+	hungUpAt    time.Time // when the relay's destination last hung up
 	faultyUntil time.Time // see noteFault
 	clients     int       // that have no answer yet
 

@@ -33,6 +33,8 @@ var plantedBugs = []plantedBug{
 	{"the relay doesn't look for rows that were committed late", "liveness", "outbox/relay_recheck.go", "l.recheck.next(l.front, now)\n\tif !due {", "l.recheck.next(l.front, now)\n\tif !due || true {"},
 	{"a publication that timed out counts as sent", "early sent", "outbox/relay_publish.go",
 		"\t\t\terrs[i] = err\n", "\t\t\tif !errors.Is(err, context.DeadlineExceeded) {\n errs[i] = err\n}\n"},
+	{"a hang-up is always an outage", "liveness", "outbox/relay_suspect.go", "return hungUp == 1 || allStandOut", "return hungUp < 0 && allStandOut"},
+	{"a hang-up costs the whole call an attempt", "hang-up", "outbox/relay_suspect.go", "if errors.Is(err, broker.ErrHungUp) {", "if errors.Is(err, broker.ErrHungUp) {\nif true {\nreturn true\n}"},
 	{"a freeze is reported as lost lanes", "false warning", "outbox/relay_lease.go", " || l.health.standstill().Recovering() {", " {"},
 	{"free lanes wait for the next renewal", "free lane", "outbox/relay_lease.go", "if w.FreeLanes {", "if false {"},
 	{"a relay stays unhealthy after an outage", "relay's health", "outbox/relay_health.go", "\tl.health.end(t)\n", ""},
