@@ -38,10 +38,11 @@ const (
 // common. adjust can change the CONNECT packet.
 func (c *Connection) clientConfig(clientID string, session *watchedSession, adjust func(*paho.Connect)) (autopaho.ClientConfig, error) {
 	config := autopaho.ClientConfig{
-		TlsCfg:           c.TLS,
-		KeepAlive:        uint16(cmp.Or(c.KeepAlive, defaultKeepAlive) / time.Second), //nolint:gosec // validated
-		ReconnectBackoff: autopaho.NewConstantBackoff(c.Reconnect),
-		ConnectTimeout:   connectTimeout,
+		TlsCfg:            c.TLS,
+		KeepAlive:         uint16(cmp.Or(c.KeepAlive, defaultKeepAlive) / time.Second), //nolint:gosec // validated
+		ReconnectBackoff:  autopaho.NewConstantBackoff(c.Reconnect),
+		ConnectTimeout:    connectTimeout,
+		AttemptConnection: dial,
 		ClientConfig: paho.ClientConfig{
 			ClientID:      clientID,
 			PacketTimeout: packetTimeout,

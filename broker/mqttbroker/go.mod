@@ -5,9 +5,7 @@ go 1.26.0
 require (
 	github.com/eclipse/paho.golang v0.23.0
 	github.com/yekbar-go/yekbar v0.0.0-20270105210138-ac8b23ca23ff
+	golang.org/x/net v0.61.0
 )
 
-require (
-	github.com/gorilla/websocket v1.5.3 // indirect
-	golang.org/x/net v0.61.0 // indirect
-)
+require github.com/gorilla/websocket v1.5.3 // indirect

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"sync"
 	"time"
 
 	"github.com/eclipse/paho.golang/paho"
@@ -32,14 +33,33 @@ func (p pinger) Run(ctx context.Context, conn net.Conn, granted uint16) error {
 	if granted > 0 {
 		interval = min(interval, granted)
 	}
+
+	if l, ok := conn.(*link); ok {
+		var watcher sync.WaitGroup
+		defer watcher.Wait()
+		running, stop := context.WithCancel(ctx)
+		defer stop()
+		watcher.Go(func() { p.watchSending(running, l, time.Duration(interval)*time.Second/4) })
+	}
 	return p.DefaultPinger.Run(ctx, conn, interval)
 }
 
-// PacketReceived takes any packet for an answer. On a slow network, the real answer to a ping
-// waits behind many messages.
-func (p pinger) PacketReceived() {
-	p.DefaultPinger.PacketReceived()
-	p.PingResp()
+// watchSending takes large messages that are on their way for the answer to a ping. The ping itself
+// waits behind them.
+func (p pinger) watchSending(ctx context.Context, l *link, every time.Duration) {
+	tick := time.NewTicker(every)
+	defer tick.Stop()
+
+	for {
+		select {
+		case <-tick.C:
+			if time.Since(l.wire.LastSent(int(l.unconfirmedBytes.Load()))) < every/2 {
+				p.PingResp()
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // noteConnectError remembers a CONNECT packet that got no answer. If it arrives late, it takes the

@@ -16,14 +16,12 @@ func TestASilentServerIsLeft(t *testing.T) {
 	for name, c := range map[string]struct {
 		option  string
 		granted uint16 // the server's keep-alive
-		busy    int    // for how many seconds messages arrive, but no answer to a ping
 		want    time.Duration
 	}{
 		"default":                     {granted: 30, want: 10 * time.Second},
 		"the user's setting":          {option: "&keep_alive=30s", granted: 30, want: 30 * time.Second},
 		"the server needs no pings":   {granted: 0, want: 10 * time.Second},
 		"the server needs more pings": {granted: 4, want: 4 * time.Second},
-		"a slow network":              {granted: 30, busy: 95, want: 110 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -40,9 +38,6 @@ func TestASilentServerIsLeft(t *testing.T) {
 				conn, server := net.Pipe()
 				defer conn.Close()
 				go func() { _, _ = io.Copy(io.Discard, server) }()
-				for i := range c.busy {
-					time.AfterFunc(time.Duration(i+1)*time.Second, config.PingHandler.PacketReceived)
-				}
 
 				began := time.Now()
 				err = config.PingHandler.Run(t.Context(), conn, c.granted)
