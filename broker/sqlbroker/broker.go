@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar/internal/sql/sqlconn"
+	"github.com/yekbar-go/yekbar/internal/sql/sqlsession"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -29,10 +30,14 @@ type Broker struct {
 	db        *sql.DB
 	dialect   schema.Dialect
 	names     schema.Names
-	table     string               // the quoted name of the table for messages
-	writeLock chan struct{}        // SQLite: has a value while one of this Broker's goroutines writes
-	isVitess  atomic.Pointer[bool] // nil until the server has told it
-	isDurable atomic.Bool          // MariaDB or MySQL has passed checkDurable
+	table     string        // the quoted name of the table for messages
+	writeLock chan struct{} // SQLite: has a value while one of this Broker's goroutines writes
+	isDurable atomic.Bool   // MariaDB or MySQL has passed checkDurable
+
+	// The results of learnSessions.
+	knowsSessions atomic.Bool
+	isVitess      atomic.Bool
+	sessions      sqlsession.Pool
 
 	mu      sync.Mutex
 	sources map[*Source]struct{}

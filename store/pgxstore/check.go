@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -36,6 +37,10 @@ func (s *Store) checkPooler(ctx context.Context) error {
 		return connectError(ctx, err)
 	}
 	defer conn.Release()
+	if err := s.checkDateStyle(conn); err != nil {
+		return err
+	}
+
 	first, err := backend(ctx, conn)
 	if err != nil && !errors.Is(classify(err), yekbar.ErrUnavailable) && ctx.Err() == nil {
 		return nil // no PostgreSQL lacks this function; the other checks name the server
@@ -62,6 +67,16 @@ func (s *Store) checkPooler(ctx context.Context) error {
 		return environment("this pool uses prepared statements, and the pooler in front of the server does not keep them: " + poolerAdvice)
 	}
 	return nil
+}
+
+// checkDateStyle refuses a session whose times pgx can't read. In two query modes it gets them as text.
+func (s *Store) checkDateStyle(conn *pgxpool.Conn) error {
+	getsText := s.mode == pgx.QueryExecModeExec || s.mode == simple
+	style := conn.Conn().PgConn().ParameterStatus("DateStyle")
+	if !getsText || style == "" || strings.HasPrefix(style, "ISO") {
+		return nil
+	}
+	return environment(fmt.Sprintf("DateStyle is %q, and in this query mode pgx can't read such times: set DateStyle=ISO in the connection string", style))
 }
 
 // simple is the query mode of these checks, because it prepares nothing.

@@ -54,9 +54,16 @@ func (r *roundTrip) add(ctx context.Context, sql string, args ...any) {
 	r.args.ParamFormats = slices.Grow(r.args.ParamFormats[:0], len(args))
 
 	r.err = r.args.Build(r.conn.TypeMap(), sd, args)
-	if r.err == nil {
-		r.put(sql, sd, r.args.ParamValues, r.args.ParamFormats, slices.Clone(r.args.ResultFormats))
+	if r.err != nil {
+		return
 	}
+
+	// Without a description, pgx would ask for text. It can read a time only in the DateStyle ISO.
+	formats := binaryResults
+	if sd != nil {
+		formats = slices.Clone(r.args.ResultFormats)
+	}
+	r.put(sql, sd, r.args.ParamValues, r.args.ParamFormats, formats)
 }
 
 // addEncoded adds a statement of the store whose arguments are encoded already.

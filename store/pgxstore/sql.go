@@ -19,7 +19,7 @@ import (
 //  2. It takes an advisory lock whose key is the transaction's token. If the
 //     connection is lost, the lock shows which backend to terminate.
 //  3. It sets idle_in_transaction_session_timeout and statement_timeout, in case
-//     this process vanishes. Shorter limits of the session stay.
+//     this process vanishes. A shorter statement_timeout of the session stays.
 //  4. It inserts the claims.
 //  5. It sets lock_timeout back for the handler's statements, or to Claim.Yield.
 //

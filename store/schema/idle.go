@@ -28,19 +28,28 @@ func IdleLimit(ctx context.Context) time.Duration {
 	return max(left, 0) + forCommit
 }
 
-// LimitIdleSQL returns an expression that sets the idle limit of a PostgreSQL transaction. A
-// shorter limit of the session stays. millis is a placeholder or a quoted number, and '0'
-// sets no limit. The expression is never NULL.
+// LimitIdleSQL returns an expression that sets the idle limit of a PostgreSQL transaction.
+// millis is a placeholder or a quoted number, and '0' sets no limit. The expression is never NULL.
+//
+// It also replaces a shorter limit of the session, and switches a shorter transaction_timeout
+// off. Either would end a handler that is still within its time, in every attempt.
 //
 // Every claim has this expression, and so does the start of Yekbar's own transactions. So it also
 // contains [DurableSQL].
 func LimitIdleSQL(millis string) string {
 	millis += "::pg_catalog.text"
-	return "CASE WHEN " + DurableSQL + " THEN " + lowerSQL("idle_in_transaction_session_timeout", millis, millis) + " END"
+	const whole = "pg_catalog.current_setting('transaction_timeout', true)" // NULL before PostgreSQL 17
+	return `CASE
+  WHEN NOT ` + DurableSQL + ` THEN NULL
+  WHEN ` + millis + ` = '0' THEN ''
+  WHEN pg_catalog.set_config('idle_in_transaction_session_timeout', ` + millis + `, true) IS NULL THEN NULL
+  WHEN ` + whole + ` <> '0' AND ` + whole + `::pg_catalog.interval < (` + millis + ` || ' ms')::pg_catalog.interval
+  THEN pg_catalog.set_config('transaction_timeout', '0', true)
+  ELSE '' END`
 }
 
 // LimitStatementsSQL is like [LimitIdleSQL], but limits each statement of the transaction. millis
-// must be a result of [IdleLimit].
+// must be a result of [IdleLimit]. A shorter limit of the session stays.
 //
 // A statement that waits for a lock is not idle. Without this limit, the transactions of a
 // vanished process would get a lock one after the other, and each would keep it for its whole idle
@@ -52,16 +61,11 @@ func LimitStatementsSQL(millis string) string {
 	millis += "::pg_catalog.text"
 	limit := fmt.Sprintf("GREATEST(%s::pg_catalog.int4 - %d, %d)::pg_catalog.text",
 		millis, (forCommit - time.Second).Milliseconds(), forCommit.Milliseconds())
-	return lowerSQL("statement_timeout", millis, limit)
-}
 
-// lowerSQL returns an expression that lowers a setting to limit, unless idle is '0'. Both are SQL
-// for a text with milliseconds.
-func lowerSQL(setting, idle, limit string) string {
-	current := "pg_catalog.current_setting('" + setting + "')"
+	const current = "pg_catalog.current_setting('statement_timeout')"
 	return `CASE
-  WHEN ` + idle + ` = '0' THEN ''
+  WHEN ` + millis + ` = '0' THEN ''
   WHEN ` + current + ` = '0' OR ` + current + `::pg_catalog.interval > (` + limit + ` || ' ms')::pg_catalog.interval
-  THEN pg_catalog.set_config('` + setting + `', ` + limit + `, true)
+  THEN pg_catalog.set_config('statement_timeout', ` + limit + `, true)
   ELSE '' END`
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/yekbar-go/yekbar/internal/sql/dbserver"
+	"github.com/yekbar-go/yekbar/internal/sql/sqlsession"
 )
 
 // A fake is a database that logs each text that it gets. A text that contains
@@ -111,6 +112,8 @@ func (f *fake) result(text string) driver.Rows {
 		return &fakeRows{f: f}
 	case text == dbserver.GaleraQuery:
 		return &fakeRows{f: f, values: []driver.Value{"wsrep_on", "OFF"}}
+	case text == sqlsession.SettingsQuery:
+		return &fakeRows{f: f, values: []driver.Value{"utf8mb4", "utf8mb4", "utf8mb4", int64(1), "NO_CHAIN", "STRICT_TRANS_TABLES", int64(0), int64(0)}}
 	case strings.Contains(text, "isolation"):
 		return &fakeRows{f: f, values: []driver.Value{"READ-COMMITTED"}}
 	case strings.Contains(text, "busy_timeout"):

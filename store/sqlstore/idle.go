@@ -49,11 +49,22 @@ func (t *transaction) limitOwnPostgreSQL() string {
 	return sqltext.LimitOwnTransaction() + ", " + schema.LimitStatementsSQL(byDeadline)
 }
 
-// limitsMariaDB returns the assignments for a SET of both limits. restoreLimits undoes them.
-func (t *transaction) limitsMariaDB() string {
-	return sqltext.LimitIdle(t.idle) +
+// limitsMariaDB returns the assignments for a SET of both limits, and the statement that undoes them.
+func (t *transaction) limitsMariaDB() (set, restore string) {
+	set = sqltext.LimitIdle(t.idle) +
 		", @yekbar_session_lock_wait = @@innodb_lock_wait_timeout" +
 		", SESSION innodb_lock_wait_timeout = " + t.lockWaitMariaDB()
+	restore = restoreLimits
+
+	// In a transaction these settings would count instead of wait_timeout. Few servers have them
+	// set, and the others needn't parse them for each message.
+	if t.store.sessions.LimitsIdleTransactions() {
+		for _, name := range []string{"idle_transaction_timeout", "idle_write_transaction_timeout", "idle_readonly_transaction_timeout"} {
+			set += fmt.Sprintf(", @yekbar_%s = @@%[1]s, SESSION %[1]s = 0", name)
+			restore += fmt.Sprintf(", SESSION %s = CAST(COALESCE(@yekbar_%[1]s, @@%[1]s) AS UNSIGNED), @yekbar_%[1]s = NULL", name)
+		}
+	}
+	return set, restore
 }
 
 const restoreLimits = sqltext.RestoreIdle +
@@ -103,8 +114,9 @@ func (t *transaction) limitUnguarded() (after string, err error) {
 
 	switch {
 	case t.store.dialect == MariaDB:
-		t.restore = restoreLimits
-		_, err = t.conn.ExecContext(t.ctx, "SET "+t.limitsMariaDB())
+		var limits string
+		limits, t.restore = t.limitsMariaDB()
+		_, err = t.conn.ExecContext(t.ctx, "SET "+limits)
 	case t.store.dialect == PostgreSQL && t.own:
 		err = sqlconn.WithDriver(t.conn, func(driverConn any) error {
 			if c, ok := driverConn.(customBeginner); ok {

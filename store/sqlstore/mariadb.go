@@ -45,8 +45,9 @@ func (t *transaction) beginMariaDB(ctx context.Context, c *guardConn) error {
 		begin = []string{"SET TRANSACTION ISOLATION LEVEL " + name, begin[0]}
 	}
 	if t.idle > 0 {
-		begin = append(begin, "SET "+t.limitsMariaDB())
-		t.restore = restoreLimits
+		limits, restore := t.limitsMariaDB()
+		begin = append(begin, "SET "+limits)
+		t.restore = restore
 	}
 
 	c.guard.delayedBegin = begin
@@ -64,8 +65,9 @@ func (t *transaction) beginMySQL(ctx context.Context, c *guardConn) error {
 		set = append(set, "@@transaction_isolation = '"+strings.ReplaceAll(name, " ", "-")+"'")
 	}
 	if t.idle > 0 {
-		set = append(set, t.limitsMariaDB())
-		t.restore = restoreLimits
+		limits, restore := t.limitsMariaDB()
+		set = append(set, limits)
+		t.restore = restore
 		if t.claimsFirst {
 			// The claim has a shorter wait. Of two assignments to one setting, the later one counts.
 			set = append(set, limitLockWait(t.wait, t.lockWaitMariaDB()))
@@ -319,7 +321,9 @@ func withLockTimeoutMariaDB(ctx context.Context, tx *sql.Tx, wait time.Duration,
 // limitLockWait returns the assignments for a SET. afterwards is SQL for the value that
 // restoreLockWait will set.
 func limitLockWait(wait time.Duration, afterwards string) string {
-	return fmt.Sprintf("@yekbar_lock_wait = %s, SESSION innodb_lock_wait_timeout = %d", afterwards, wholeSeconds(wait))
+	// MySQL's least value is 1. With STRICT_ALL_TABLES it refuses a 0, instead of raising it.
+	seconds := max(wholeSeconds(wait), 1)
+	return fmt.Sprintf("@yekbar_lock_wait = %s, SESSION innodb_lock_wait_timeout = %d", afterwards, seconds)
 }
 
 const restoreLockWait = "SESSION innodb_lock_wait_timeout = @yekbar_lock_wait"

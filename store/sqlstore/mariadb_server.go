@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/sql/dbserver"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
+	"github.com/yekbar-go/yekbar/internal/sql/sqlsession"
 	"github.com/yekbar-go/yekbar/internal/sql/vitess"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 )
@@ -22,7 +23,8 @@ type flavor struct {
 	vitess          *vitess.Target // nil unless Vitess stands before the server; then the others are false
 }
 
-// flavorOver asks the server over q, unless a connection has told the flavor before.
+// flavorOver asks the server over q, unless a connection has told the flavor before. It then
+// also asks for the settings of the session.
 func (s *Store) flavorOver(ctx context.Context, q querier) (flavor, error) {
 	if f := s.flavor.Load(); f != nil {
 		return *f, nil
@@ -42,6 +44,10 @@ func (s *Store) flavorOver(ctx context.Context, q querier) (flavor, error) {
 		}
 		f.mariadb = dbserver.IsMariaDB(version.Text)
 		f.galera = dbserver.IsGalera(galera)
+
+		if err := s.sessions.Ask(ctx, q); err != nil {
+			return flavor{}, err
+		}
 	}
 
 	s.flavor.Store(&f)
@@ -54,6 +60,8 @@ type mariaDBInfo struct {
 	id        int64  // CONNECTION_ID()
 	host      string // see clientAddress; "" if the server doesn't tell it
 	isolation string // the session's level, as "READ COMMITTED"
+
+	settings []string // the row of sqlsession.SettingsQuery; nil on Vitess
 }
 
 // setUpMariaDB fills in the mariaDBInfo of a new connection, and sets it up for Galera.
@@ -97,6 +105,14 @@ func (c *guardConn) setUpMariaDB(ctx context.Context) error {
 		return err
 	}
 	info.isolation = strings.ReplaceAll(text(row[0]), "-", " ")
+
+	if row, err = c.row(ctx, sqlsession.SettingsQuery); err != nil {
+		return err
+	}
+	info.settings = make([]string, len(row))
+	for i, v := range row {
+		info.settings[i] = text(v)
+	}
 
 	err = c.setUpGalera(ctx)
 	info.flavor.galera = c.galera.node

@@ -45,9 +45,12 @@ func (s *Store) withMigrationLockMariaDB(ctx context.Context, change func(contex
 		return false, s.connectError(ctx, err)
 	}
 	defer giveBack(conn)
-	if err := s.setUpConn(ctx, conn); err != nil {
+	undo, err := s.adaptConn(ctx, conn)
+	if err != nil {
 		return false, err
 	}
+	defer undo()
+
 	f, err := s.flavorOver(ctx, conn)
 	switch {
 	case err != nil:

@@ -106,21 +106,7 @@ func (s *txSession) queryAdded(ctx context.Context, m *yekbar.Message) ([]*yekba
 		"FROM "+d.Table(schema.OutboxMessages),
 		"WHERE (state = 'waiting' OR state = 'scheduled') AND topic = ? AND event_source = ? AND event_id = ?",
 	)
-	rows, err := s.tx.QueryContext(private(ctx), d.Rebind(text), schema.EncodeText(m.Topic), schema.EncodeText(m.Source), schema.EncodeText(m.ID))
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
-	var found []*yekbar.Message
-	for rows.Next() {
-		added, err := scanAdded(rows)
-		if err != nil {
-			return nil, err
-		}
-		found = append(found, added)
-	}
-	return found, rows.Err()
+	return query.All(s.reader(ctx), scanAdded, text, schema.EncodeText(m.Topic), schema.EncodeText(m.Source), schema.EncodeText(m.ID))
 }
 
 // scanAdded scans a row of queryAdded.
@@ -202,10 +188,12 @@ func (s *txSession) lockNumber(orderingKey string) int64 {
 func (s *txSession) lockSlots(ctx context.Context, slots []int64) error {
 	table, list := s.store.sql.Table(schema.OutboxLocks), query.Numbers(slots)
 	locked := 0
-	rows, err := s.tx.QueryContext(private(ctx), "SELECT slot FROM "+table+" WHERE slot IN ("+list+") ORDER BY slot FOR UPDATE")
-	err = each(rows, err, func(*sql.Rows) error {
-		locked++
-		return nil
+	err := s.store.sessions.Exec(private(ctx), s.tx, nil, func(q querier) error {
+		rows, err := q.QueryContext(private(ctx), "SELECT slot FROM "+table+" WHERE slot IN ("+list+") ORDER BY slot FOR UPDATE")
+		return each(rows, err, func(*sql.Rows) error {
+			locked++
+			return nil
+		})
 	})
 
 	if err == nil && locked < len(slots) {

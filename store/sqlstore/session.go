@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/internal/run/sessions"
 	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // Bind implements yekbar.Store.
@@ -92,6 +93,13 @@ func (s *txSession) Execute(_ context.Context, ss []yekbar.Statement) error {
 func (s *txSession) exec(ctx context.Context, text string, args ...any) error {
 	_, err := s.store.execIn(ctx, s.tx, s.store.sql.Rebind(text), args...)
 	return err
+}
+
+// reader runs queries in the session's transaction.
+func (s *txSession) reader(ctx context.Context) query.Func {
+	return func(row func(*sql.Rows) error, text string, args ...any) error {
+		return s.store.queryOver(ctx, s.tx, row, text, args)
+	}
 }
 
 // failed maps the error of one of the session's statements. It also tells the

@@ -24,6 +24,7 @@ type Consumer struct {
 
 // listings select a row for each of Yekbar's tables of consumers that the user may read. It has the
 // schema on PostgreSQL, and the table's name elsewhere. No other table has such a column.
+// LIMIT only takes the place of a session's sql_select_limit.
 var listings = map[schema.Dialect]string{
 	schema.PostgreSQL: `
 		SELECT n.nspname
@@ -36,7 +37,8 @@ var listings = map[schema.Dialect]string{
 	schema.MariaDB: `
 		SELECT TABLE_NAME
 		FROM information_schema.COLUMNS
-		WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME LIKE '%consumers' AND COLUMN_NAME = 'prunable_watermark'`,
+		WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME LIKE '%consumers' AND COLUMN_NAME = 'prunable_watermark'
+		LIMIT 1000000`,
 	schema.SQLite: `
 		SELECT name
 		FROM main.sqlite_master

@@ -52,8 +52,6 @@ var (
 		{general, regexp.MustCompile(fromTablet + `(?i)(caller id: \S*: )?row count exceeded`), nil, "Use a smaller batch or limit, or raise vttablet's --queryserver-config-max-result-size"},
 		tooLong,
 
-		// A tablet has lost its connection to MySQL, and passes on the number of a client's error.
-		{[]uint16{2002, 2003, 2006, 2013}, regexp.MustCompile(``), yekbar.ErrUnavailable, ""},
 		// A shard is down, or gets another primary. Code(17) is CLUSTER_EVENT.
 		{general, regexp.MustCompile(fromGate + `(target: \S+: )?VT(15001|09032)|` + fromShard + `vttablet: rpc error: code = (Unavailable|Code\(17\))`), yekbar.ErrUnavailable, ""},
 		{general, regexp.MustCompile(fromTablet + `(transaction (\d+:|was aborted)|connection (pool )?(is closed|was aborted)|grpc: the client connection|(wrong|invalid) tablet type)`), yekbar.ErrUnavailable, ""},

@@ -19,10 +19,10 @@ func LimitOwnTransaction() string {
 }
 
 // LimitIdle returns the assignments for a SET that gives a session of MariaDB or MySQL an idle
-// limit. A shorter one stays. These servers have no settings for one transaction, so the
-// connection must get RestoreIdle before it returns to the pool.
+// limit, also in place of a shorter one. These servers have no settings for one transaction, so
+// the connection must get RestoreIdle before it returns to the pool.
 func LimitIdle(limit time.Duration) string {
-	return fmt.Sprintf("@yekbar_idle = @@wait_timeout, SESSION wait_timeout = CAST(LEAST(@@wait_timeout, %.0f) AS UNSIGNED)", limit.Seconds())
+	return fmt.Sprintf("@yekbar_idle = @@wait_timeout, SESSION wait_timeout = %.0f", limit.Seconds())
 }
 
 // RestoreIdle undoes LimitIdle. It does nothing if there is nothing to undo.

@@ -143,10 +143,10 @@ func TestPgxStoreStatementTimeoutInTheClaim(t *testing.T) {
 }
 
 // The server ends a session that idles in the transaction after the handler and
-// COMMIT must have ended. A shorter limit of the session stays.
+// COMMIT must have ended. That also replaces a shorter limit of the session.
 func TestPgxStoreIdleBound(t *testing.T) {
 	t.Parallel()
-	for own, want := range map[string]string{"": "25s", "7s": "7s"} {
+	for own, want := range map[string]string{"": "25s", "7s": "25s"} {
 		t.Run("own "+own, func(t *testing.T) {
 			s := openShop(t, servers.PostgreSQL(t), "", func(c *pgxpool.Config) {
 				if own != "" {

@@ -18,6 +18,7 @@ type sqlFixture struct {
 	drivers.Driver
 	config    sqlstore.Config
 	unguarded bool
+	options   string // added to the DSN of the store's pool
 }
 
 func (f sqlFixture) suite() storetest.Fixture[*sql.Tx] {
@@ -35,7 +36,7 @@ func (f sqlFixture) suite() storetest.Fixture[*sql.Tx] {
 func (f sqlFixture) instance(t testing.TB, conns int) *storetest.Instance[*sql.Tx] {
 	t.Helper()
 	dsn := f.DSN(t)
-	db := f.Open(t, dsn, !f.unguarded)
+	db := f.Open(t, dsn+f.options, !f.unguarded)
 	db.SetMaxOpenConns(conns)
 	return f.Instance(t, db, dsn, f.config)
 }

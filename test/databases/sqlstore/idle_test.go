@@ -40,8 +40,13 @@ func idleDriver(t *testing.T, setup string) drivers.Driver {
 type idleClient struct {
 	yekbar.HoldingStore
 	common *sqlstore.Store
-	// run executes a text in an attempt, or in InTx if there are no claims.
-	run func(ctx context.Context, text string, claims ...yekbar.Claim) error
+	// runAfter is like run, but the handler first idles for a time.
+	runAfter func(ctx context.Context, idle time.Duration, text string, claims ...yekbar.Claim) error
+}
+
+// run executes a text in an attempt, or in InTx if there are no claims.
+func (c idleClient) run(ctx context.Context, text string, claims ...yekbar.Claim) error {
+	return c.runAfter(ctx, 0, text, claims...)
 }
 
 func openIdleClient(t *testing.T, setup, url string) idleClient {
@@ -59,10 +64,11 @@ func openIdleClient(t *testing.T, setup, url string) idleClient {
 
 func idleClientOf[Tx, R any](s yekbar.Store[Tx], exec func(Tx, context.Context, string, ...any) (R, error)) idleClient {
 	common, _ := yekbar.Find[*sqlstore.Store](s)
-	return idleClient{s.(yekbar.HoldingStore), common, func(ctx context.Context, text string, claims ...yekbar.Claim) error {
+	return idleClient{s.(yekbar.HoldingStore), common, func(ctx context.Context, idle time.Duration, text string, claims ...yekbar.Claim) error {
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()
 		handle := func(ctx context.Context, tx Tx) error {
+			wait.For(ctx, idle)
 			_, err := exec(tx, ctx, text)
 			return err
 		}
@@ -150,9 +156,6 @@ func checkIdleLimits(t *testing.T, c idleClient, hasSession bool) {
 		}
 		want := func(what string, least, most int, err error) {
 			t.Helper()
-			if own > 0 {
-				least, most = min(least, own), min(most, own)
-			}
 			got, after := number("COALESCE(MAX(seconds), 0) FROM seen"), number(session)
 			if err != nil || got < least || got > most || after != own {
 				t.Errorf("%s in a session with %d s: a limit of %d s, and afterwards %d s; want %d s; error %v", what, own, got, after, most, err)
@@ -271,9 +274,21 @@ func TestAnOwnTransactionThatIdledIsAnOutage(t *testing.T) {
 	t.Parallel()
 	for _, setup := range []string{"pgxstore", "pgx"} {
 		url := servers.PostgreSQL(t)
-		noError(t, openIdleClient(t, setup, url).common.Migrate(t.Context()))
+		direct := openIdleClient(t, setup, url).common
+		noError(t, direct.Migrate(t.Context()))
+
+		// Triggers shorten the limit, so that the test needn't wait for it.
+		db, dialect, names := direct.Database()
+		for _, text := range []string{
+			"CREATE FUNCTION hurry() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN SET LOCAL idle_in_transaction_session_timeout = 50; RETURN NULL; END $$",
+			"CREATE TRIGGER hurry AFTER INSERT OR UPDATE ON {consumers} EXECUTE FUNCTION hurry()",
+			"CREATE TRIGGER hurry AFTER INSERT ON {processed_messages} EXECUTE FUNCTION hurry()",
+		} {
+			must.Get(db.ExecContext(t.Context(), sqltext.Statement(dialect, names, text)))
+		}
+
 		p := proxy.Start(t, url)
-		c := openIdleClient(t, setup, p.URL()+"&idle_in_transaction_session_timeout=50")
+		c := openIdleClient(t, setup, p.URL())
 		p.SetLatency(200 * time.Millisecond)
 		for _, err := range []error{c.watermark(t.Context()), c.park(t.Context(), "a")} {
 			if !errors.Is(err, yekbar.ErrUnavailable) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -26,16 +25,12 @@ func (o *ownConnections) Connect(ctx context.Context) (driver.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	id := make([]driver.Value, 1)
-	rows, err := conn.(driver.QueryerContext).QueryContext(ctx, "SELECT CONNECTION_ID()", nil)
-	if err == nil {
-		err = errors.Join(rows.Next(id), rows.Close())
-	}
+	id, err := queryRow(ctx, conn, "SELECT CONNECTION_ID()")
 	if err != nil {
 		_ = conn.Close() // err says more
 		return nil, err
 	}
-	o.ids.Store(fmt.Sprint(id[0]), true)
+	o.ids.Store(id[0], true)
 	return conn, nil
 }
 

@@ -30,7 +30,7 @@ func parseMariaDB(raw string) (*Database, error) {
 
 	d := &Database{Dialect: sqlstore.MariaDB, kind: "MariaDB", url: u, address: cfg.Addr, user: cfg.User, password: cfg.Passwd}
 	cfg.DialFunc = d.dialWithin(cmp.Or(cfg.Timeout, loginPatience))
-	connector, err := mysql.NewConnector(cfg)
+	connector, err := newConnectorMariaDB(cfg)
 	if err != nil {
 		return nil, u.Clean(fmt.Errorf("MariaDB %s: %w", u, err))
 	}
@@ -39,7 +39,7 @@ func parseMariaDB(raw string) (*Database, error) {
 	d.through = func(dial dialFunc) (driver.Connector, error) {
 		c := cfg.Clone()
 		c.DialFunc = dial
-		return mysql.NewConnector(c)
+		return newConnectorMariaDB(c)
 	}
 	d.lockLimited = func(limit time.Duration) driver.Connector {
 		c := cfg.Clone()
@@ -48,7 +48,7 @@ func parseMariaDB(raw string) (*Database, error) {
 		}
 		seconds := strconv.Itoa(max(1, int(limit/time.Second)))
 		c.Params["innodb_lock_wait_timeout"], c.Params["lock_wait_timeout"] = seconds, seconds
-		if limited, err := mysql.NewConnector(c); err == nil {
+		if limited, err := newConnectorMariaDB(c); err == nil {
 			return limited
 		}
 		return connector

@@ -10,6 +10,7 @@ import (
 // PostgreSQL's SQLSTATE codes.
 const (
 	DivisionByZero      = "22012"
+	untranslatable      = "22P05"
 	UniqueViolation     = "23505"
 	InFailedTransaction = "25P02"
 	IdleTooLong         = "25P03"
@@ -57,6 +58,13 @@ func LockTimedOut(err error) bool {
 	}
 	number, ok := sqlerror.Number(err)
 	return ok && (number == lockWaitTimeout || number == lockNoWait)
+}
+
+// Untranslatable reports whether PostgreSQL can't convert a text between the encodings of the
+// session and of the database.
+func Untranslatable(err error) bool {
+	state, _ := sqlerror.State(err)
+	return state == untranslatable
 }
 
 // OwnTableMissing reports whether one of Yekbar's tables is missing or has other

@@ -43,6 +43,9 @@ func Classify(custom func(error) error, driverConn any, err error) error {
 	if class, ok := sqlerror.FromServer(err); ok {
 		return class
 	}
+	if errors.Is(err, yekbar.ErrEnvironment) { // the store itself has refused the session
+		return yekbar.ErrEnvironment
+	}
 
 	// A lost connection is an outage, unless a context has ended it.
 	if IsContextError(err) {
