@@ -65,6 +65,14 @@ func (s distantStore) TakeDue(ctx context.Context, consumer string, limit int, l
 	return due, err
 }
 
+func (s distantStore) Start(ctx context.Context, consumer, id string, lasts time.Duration) (earlier yekbar.Attempts, err error) {
+	err = s.withTrips(ctx, 1, func() error {
+		earlier, err = s.Store.Start(ctx, consumer, id, lasts)
+		return err
+	})
+	return earlier, err
+}
+
 func (s distantStore) withTrips(ctx context.Context, trips time.Duration, use func() error) error {
 	return s.withConnection(ctx, func() error {
 		<-time.After(trips * oneTrip)

@@ -25,7 +25,7 @@ const (
 // A poller knows which parked messages the worker has, and when to poll for more.
 type poller struct {
 	// The end of a job can start a poll if no more than refillAt parked messages are left in the
-	// worker, beside the effects that it takes ahead.
+	// worker, beside those that it takes ahead.
 	refillAt int
 
 	longestPause time.Duration // the longest pause between two polls
@@ -117,7 +117,7 @@ func (p *poller) add(j *job) (ok bool) {
 	return true
 }
 
-// release forgets a job, and may start a poll. ahead is how many effects the worker takes ahead.
+// release forgets a job, and may start a poll. ahead is the result of Worker.parkedAhead.
 func (p *poller) release(j *job, ahead int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

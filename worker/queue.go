@@ -372,6 +372,13 @@ func (q *queue) close() (out []*job) {
 	return out
 }
 
+// demand returns how many handlers run, or could begin now.
+func (q *queue) demand() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.running + len(q.ready)
+}
+
 func (q *queue) isClosed() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
