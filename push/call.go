@@ -71,7 +71,21 @@ func (s *Source) Deliver(ctx context.Context, items []Item, answer func(results 
 	defer close(c.answered)
 
 	c.wait(ctx)
+	s.reportIfLate(c.results)
 	answer(c.results)
+}
+
+// reportIfLate tells the worker if it has not settled a call's messages in time.
+func (s *Source) reportIfLate(results []error) {
+	report := s.reportRefusal.Load()
+	if report == nil {
+		return
+	}
+
+	isLate := func(err error) bool { return errors.Is(err, errQueueWait) || errors.Is(err, errLease) }
+	if i := slices.IndexFunc(results, isLate); i >= 0 {
+		(*report)(results[i])
+	}
 }
 
 // A call is one call of Deliver. source.mu guards it and its deliveries.

@@ -2,7 +2,9 @@ package push_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync"
 	"testing"
@@ -13,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/push"
+	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -95,6 +98,40 @@ func TestABrokerThatGivesUpLosesNothing(t *testing.T) {
 }
 
 // A client that extends its leases has time. Its backlog must stay in the broker.
+func TestALateAnswerShowsInHealthIfItUsesUpADelivery(t *testing.T) {
+	for _, limit := range []int{0, 5} {
+		synctest.Test(t, func(t *testing.T) {
+			source := open(t, push.Config{MaxAttempts: limit, Lease: 15 * time.Second})
+			w := runStuck(t, source)
+
+			err := source.Handle(t.Context(), push.Item{Message: &yekbar.Message{ID: "1"}, Attempt: 1})
+			if !errors.Is(err, push.ErrAgain) {
+				t.Fatalf("Handle returns %v, want ErrAgain", err)
+			}
+			if health := fmt.Sprint(w.Health()); strings.Contains(health, "refusal") != (limit > 0) {
+				t.Errorf("with the limit %d, Health returns %s", limit, health)
+			}
+		})
+	}
+}
+
+// runStuck runs a worker whose handler ignores its context for half a minute.
+func runStuck(t *testing.T, source *push.Source) *worker.Worker {
+	quiet := slog.New(slog.DiscardHandler)
+	stuck := func(context.Context, *memstore.Tx, *yekbar.Message) error {
+		<-time.After(30 * time.Second)
+		return nil
+	}
+	consumer := must.Get(yekbar.NewConsumer("shop", memstore.New(), stuck, yekbar.Config{Logger: quiet}))
+	w := must.Get(worker.New(source, consumer, worker.Config{Logger: quiet}))
+
+	var running sync.WaitGroup
+	running.Go(func() { _ = w.Run(t.Context()) }) // the test is about Health
+	t.Cleanup(running.Wait)
+	<-w.Prepared()
+	return w
+}
+
 func TestACallWithoutALeaseWaitsForABusyWorker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		source := open(t, push.Config{MaxAttempts: 5, Counts: true})

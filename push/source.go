@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/yekbar-go/yekbar/broker"
@@ -80,6 +81,8 @@ type Source struct {
 	log      *slog.Logger
 	warnings warnings
 
+	reportRefusal atomic.Pointer[func(why error)]
+
 	calls      sync.WaitGroup  // the calls of Deliver that have not answered
 	client     sync.WaitGroup  // the goroutines of Loop and Probe
 	clientLife context.Context // ends after Close and the last answer
@@ -137,6 +140,10 @@ func (s *Source) Capabilities() broker.Capabilities {
 		SenderGivesUp: c.MaxAttempts > 0,
 	}
 }
+
+// WatchRefusals makes the source call report for each call that Config.QueueWait or Config.Lease
+// has ended. With Config.MaxAttempts, the worker calls it, and shows these calls in its Health.
+func (s *Source) WatchRefusals(report func(why error)) { s.reportRefusal.Store(&report) }
 
 // Receive implements broker.Source. The worker calls it.
 func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, error) {

@@ -349,6 +349,7 @@ func TestNothingIsStoredWhileEverythingIsPaused(t *testing.T) {
 				begin(s)
 				s.send(3, 0)
 				s.wantAnswers(http.StatusServiceUnavailable)
+				must.Succeed(t, s.Health())
 
 				<-time.After(time.Minute)
 				if n := s.store.Claims(); n != 0 {
@@ -357,6 +358,26 @@ func TestNothingIsStoredWhileEverythingIsPaused(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestA503ShowsInHealth(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startService(t, worker.Config{}, takes(time.Second))
+		s.send(200, 0)
+		s.wantAnswers(http.StatusNoContent)
+		must.Succeed(t, s.Health())
+
+		// These are more than Config.MaxRequests.
+		s.send(300, 0)
+		s.requests.Wait()
+		if err := s.Health(); !strings.Contains(fmt.Sprint(err), "refusal: a webhook has got 503: too many requests") {
+			t.Errorf("after the answers %v, Health returns %v", s.answers, err)
+		}
+		must.Succeed(t, s.Ready())
+
+		<-time.After(31 * time.Second)
+		must.Succeed(t, s.Health())
+	})
 }
 
 func TestAStoppingWorkerParksTheEventsThatWait(t *testing.T) {

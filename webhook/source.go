@@ -94,6 +94,7 @@ type Source struct {
 	longestRedelivery time.Duration // Capabilities.LongestRedelivery
 	warnUnencoded     sync.Once     // warns of the first event whose attributes are not percent-encoded
 	unencoded         atomic.Bool   // such an event has come
+	reportRefusal     atomic.Pointer[func(why error)]
 
 	mu         sync.Mutex
 	closed     bool
@@ -193,6 +194,10 @@ func (s *Source) Capabilities() broker.Capabilities {
 func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, error) {
 	return s.queue.Receive(ctx, limit)
 }
+
+// WatchRefusals makes the source call report for each answer 503. The worker calls it, and shows
+// these answers in its Health.
+func (s *Source) WatchRefusals(report func(why error)) { s.reportRefusal.Store(&report) }
 
 // admit counts a request that is served, or refuses it. Call release when it is
 // answered.

@@ -48,6 +48,23 @@ func (w *Worker) takesAllMessages() bool {
 	return w.parksOverdue() && !w.operatorPause.StopsReceiving()
 }
 
+// watchRefusals makes Health report the senders that the source turns away, until ctx ends.
+func (w *Worker) watchRefusals(ctx context.Context) {
+	// A broker without a delivery limit just offers the message again.
+	if w.sourceCan.Refusing == nil || !w.caps.SenderGivesUp {
+		return
+	}
+
+	w.sourceCan.Refusing.WatchRefusals(func(why error) {
+		if intended := ctx.Err() != nil || w.operatorPause.StopsReceiving(); intended {
+			return
+		}
+		if shouldLog := w.health.Set("refusal", why); shouldLog {
+			w.log.Error("a sender was turned away; its message may be lost, unless the sender repeats it", "error", why)
+		}
+	})
+}
+
 // spareTime returns one of the three parts by which the lease exceeds the handler's time.
 func (w *Worker) spareTime() time.Duration { return (w.caps.Lease - w.consumer.Timeout()) / 3 }
 
@@ -91,7 +108,9 @@ func (w *Worker) watchOverdue(ctx context.Context) {
 // findOverdue makes those jobs overdue that can't wait any longer.
 func (w *Worker) findOverdue(jobs []*job) {
 	for _, j := range jobs {
-		if !w.mayWait(j, 0) {
+		// A job whose key is held will be parked in any case, which costs far less in bulk.
+		joinsItsKey := j.kept.Load() && w.can.Parking != nil && w.keyIsHeld(j)
+		if joinsItsKey || !w.mayWait(j, 0) {
 			w.carryOut(w.queue.makeOverdue(j))
 		}
 	}

@@ -57,6 +57,9 @@ func (m *Monitor) lapsed(topic string, seenAt time.Time, a Activity) bool {
 	case "broker", "parked":
 		return a.Paused || notRetried
 
+	case "refusal":
+		return notRetried
+
 	case "hold":
 		if a.Paused {
 			return true

@@ -20,6 +20,7 @@ var Texts = map[string]string{
 	"pool":        "the database pool has too few connections",
 	"positions":   "how far the consumer has acknowledged can't be stored",
 	"prune":       "old claims can't be deleted",
+	"refusal":     "senders are turned away",
 	"rename":      "rows of a former name can't be moved",
 	"retention":   "deleting old claims doesn't keep up",
 	"size":        "a message is too large for the database",
