@@ -48,6 +48,7 @@
 //	pin.go        a process that goes on with messages that another one has got
 //	push.go       a client that passes its messages to package push
 //	webhooks.go   a sender that never repeats an event
+//	flood.go      more of these events than the handlers can apply
 //	process.go    processes, which are killed, frozen and stopped
 //	standstill.go what a frozen process may log
 //	network.go    the faults of a call

@@ -28,6 +28,7 @@ var occasions = map[string]uint64{
 	"a function hangs":                            200,
 	"an ignored claim is replaced":                200,
 	"a webhook is kept after a 503":               200,
+	"a flood outlasts a stall":                    1000,
 	"a loss is stored":                            200,
 	"traffic during the finish":                   200,
 	"a hot key is parked":                         5000,

@@ -15,7 +15,7 @@ import (
 )
 
 // A sender posts each event once, and hangs up after ten seconds. An event may be lost only if its
-// process was not receiving yet, or ended before it had answered 204.
+// process was not receiving yet, had too many open requests, or ended before it had answered 204.
 
 // hooks is the consumer of the events. It uses the ledger's database, which no restore takes back.
 const hooks = "hooks"
@@ -58,7 +58,7 @@ func (w *world) sendWebhooks() {
 	defer w.mu.Unlock()
 
 	p := w.live[w.random.IntN(w.slots)]
-	if p == nil || !p.hooks.receiving || p.ctx.Err() != nil {
+	if !p.receivesWebhooks() {
 		return
 	}
 
@@ -69,12 +69,20 @@ func (w *world) sendWebhooks() {
 			it.failures = 0
 			it.takes = 300 * time.Millisecond
 		}
-		w.add(it, "unordered")
-		p.hooks.unconfirmed[it] = true
-
-		w.clients++
-		go p.hooks.post(it)
+		p.hooks.send(it)
 	}
+}
+
+// receivesWebhooks needs the lock. p may be nil.
+func (p *process) receivesWebhooks() bool { return p != nil && p.hooks.receiving && p.ctx.Err() == nil }
+
+// send begins the request for a new event. It needs the lock.
+func (s *hookSource) send(it *item) {
+	s.p.add(it, "unordered")
+	s.unconfirmed[it] = true
+
+	s.p.clients++
+	go s.post(it)
 }
 
 func (s *hookSource) post(it *item) {
@@ -89,19 +97,25 @@ func (s *hookSource) post(it *item) {
 
 	s.p.locked(func() {
 		s.p.clients--
-		s.checkAnswer(it, answer.Code)
+		s.checkAnswer(it, answer)
 	})
 }
 
 // checkAnswer needs the lock.
-func (s *hookSource) checkAnswer(it *item, status int) {
+func (s *hookSource) checkAnswer(it *item, answer *httptest.ResponseRecorder) {
 	p := s.p
+	status := answer.Code
 	p.log("%s gets the answer %d", it.name, status)
 
 	if status == http.StatusNoContent {
 		p.checkDurable(it, p.ledger.db)
 		delete(s.unconfirmed, it)
 		return
+	}
+
+	// The source keeps nothing of a request beyond its limit.
+	if strings.HasPrefix(answer.Body.String(), "too many requests") {
+		it.spent = true
 	}
 
 	// A handler that uses up its time leaves little of it for a slow network, and the claim of a

@@ -67,7 +67,7 @@ type state struct {
 func (it *item) is(prefix string) bool { return strings.HasPrefix(it.name, prefix) }
 
 // inLedger reports whether the item's consumer uses the ledger's database.
-func (it *item) inLedger() bool { return it.is("c") || it.is("w") }
+func (it *item) inLedger() bool { return it.is("c") || it.is("w") || it.is(floodPrefix) }
 
 // The following methods need the lock.
 
@@ -240,6 +240,9 @@ func (p *process) handle(ctx context.Context, tx any, m *yekbar.Message) (err er
 		}
 		if kind == "permanent" && pick(p.random, true, false) { // as Plan does for an ID with another payload
 			err = &yekbar.ConflictError{Consumer: p.release.name[effectRole], MessageID: "planned"}
+		}
+		if it.is(floodPrefix) {
+			takes = p.flood.handle(it)
 		}
 		switch takes = cmp.Or(it.takes, takes); kind {
 		case "killer":

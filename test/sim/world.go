@@ -30,6 +30,7 @@ type world struct {
 	random *rand.Rand
 
 	began, progress, calmSince time.Time
+	flood                      flood
 
 	live        map[int]*process     // by slot
 	slots       int                  // how many processes run
@@ -126,6 +127,8 @@ func (w *world) run(t *testing.T, db *Database) {
 	w.repeat(w.on["trim"], 8, 2, storm, w.trim)
 	w.repeat(w.on["webhooks"], 12, 2, storm, w.sendWebhooks)
 	w.repeat(w.on["webhooks"], 1, 1, storm, w.pauseWebhooks)
+	floods := w.on["webhooks"] && w.on["flood"]
+	w.repeat(floods, 1, 1, storm, w.floodInStorm)
 	w.repeat(w.on["erase"], 6, 1, storm, w.erase)
 	w.repeat(w.on["erase"], 4, 1, storm, w.expire)
 	for range 2 {
@@ -138,6 +141,10 @@ func (w *world) run(t *testing.T, db *Database) {
 	defer time.AfterFunc(30*time.Second, func() { w.locked(w.scaleDown) }).Stop()
 	w.finish()
 	if w.planUnderFormerName() {
+		w.finish()
+	}
+	if floods {
+		w.floodInCalm()
 		w.finish()
 	}
 	if w.on["takeover"] {

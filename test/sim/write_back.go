@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -58,7 +59,9 @@ func (w *world) offerCounter(tx any, c *counterTx) (end func()) {
 func (w *world) useCounter(tx any, name string) (end func(error), err error) {
 	var c *counterTx
 	w.locked(func() { c = w.counter.open[tx] })
-	if c == nil {
+
+	// Handlers that conflict take turns, which would lower the rate in a flood.
+	if c == nil || strings.HasPrefix(name, floodPrefix) {
 		return func(error) {}, nil
 	}
 
