@@ -152,6 +152,14 @@ func TestOperatorsReadCommands(t *testing.T) {
 	}
 }
 
+func TestAConflictIsNotComparedWithAPayloadThatIsGone(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.hold("twice", yekbar.StateDead, yekbar.ReasonConflict, "{}", "")
+	s.want(0, "the original's payload is not kept", "dead", "show", "inventory", "twice")
+	s.want(0, "dead replay inventory twice --even-if-applied", "dead", "show", "inventory", "twice")
+}
+
 func TestPayloadGoesToANewFile(t *testing.T) {
 	s := newShop(t)
 	file := filepath.Join(t.TempDir(), "payload")

@@ -68,7 +68,9 @@ func (p *Printer) advice(d *operate.Details, raw string) {
 		if len(d.Originals) == 0 {
 			p.field("original", "the error above names its ID: "+p.line(operate.Run("claims show", d.Consumer, "ID")))
 		}
-		p.field("next", "compare the two. If this one is not needed:")
+		p.field("next", "the original's payload is not kept, so look in your data for what it has changed.")
+		p.field("", "Then apply this one as well, or discard it:")
+		p.step("", replay.With("--even-if-applied").WithReason())
 		p.step("", discard)
 	default:
 		p.step("retry now", about("parked now").WithReason())
