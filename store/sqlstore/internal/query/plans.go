@@ -52,6 +52,21 @@ func (d Dialect) NewestHeld(f yekbar.HeldFilter, n int) (text string, args []any
 	return Clauses(w.Text(), "ORDER BY h.position DESC", "LIMIT "+strconv.Itoa(n)), w.Args
 }
 
+// OldestDead returns the clauses after FROM for the n dead messages h of a consumer that have the
+// lowest positions, and meet some conditions.
+func (d Dialect) OldestDead(consumer string, also Where, n int) (text string, args []any) {
+	f := yekbar.HeldFilter{Consumer: consumer, State: yekbar.StateDead}
+	w := Where{Conditions: []string{"h.consumer_name = ?", "h.state = 'dead'"}, Args: []any{consumer}}
+	order := "ORDER BY h.position"
+	if d.Kind == schema.PostgreSQL {
+		w = heldInRange(f)
+		order = "ORDER BY h.consumer_name, h.position"
+	}
+
+	w.Conditions = append(w.Conditions, also.Conditions...)
+	return Clauses(d.ForceIndex("`dead`"), w.Text(), order, d.FirstInIndex(n)), append(w.Args, also.Args...)
+}
+
 // mayMissIndex reports whether a filter needs the index of its state, and may not get it.
 func (d Dialect) mayMissIndex(f yekbar.HeldFilter) bool {
 	return d.Kind == schema.PostgreSQL && f.Consumer != "" && f.State != "" && f.MessageID == ""
