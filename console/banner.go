@@ -45,7 +45,7 @@ func (v *visit) showResult(r operate.Changes) error {
 	if len(r.Done) > 0 && r.Done[0].Corrected {
 		action = audit.Correct
 	}
-	return v.redirect(v.here("done", action, "changed", len(r.Done), "skipped", len(r.Skipped), "moved", strings.Join(marks, "-")))
+	return v.redirect(v.here("done", action, "changed", r.Changed, "skipped", r.NotChanged, "moved", strings.Join(marks, "-")))
 }
 
 // mostMarks is how many of the changed messages an address names.

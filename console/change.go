@@ -109,7 +109,7 @@ func (v *visit) apply(plan planner) error {
 	if isBulkReplay && v.hasBatch(result) {
 		return v.redirect(href("replay", "batch", result.Batch))
 	}
-	if len(result.Done) == 0 && len(result.Skipped) > 0 {
+	if result.Changed == 0 && len(result.Skipped) > 0 {
 		return v.whySkipped(result)
 	}
 	return v.showResult(result)
@@ -128,7 +128,7 @@ func (v *visit) whySkipped(r operate.Changes) error {
 // hasBatch reports whether a replay has a page. One that was sent twice has, although it
 // changes nothing the second time.
 func (v *visit) hasBatch(r operate.Changes) bool {
-	return len(r.Done) > 0 || v.readBatch(r.Batch).Err == nil
+	return r.Changed > 0 || v.readBatch(r.Batch).Err == nil
 }
 
 // redirect doesn't use http.Redirect, which makes the address absolute: the console doesn't

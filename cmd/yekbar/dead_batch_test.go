@@ -65,3 +65,32 @@ func TestAReplayOfNamedMessagesIsWaitedFor(t *testing.T) {
 		})
 	}
 }
+
+// The program prints a long list in parts, which must add up to one object.
+func TestJSONNamesAllOfManyMessages(t *testing.T) {
+	t.Parallel()
+	const n = 5001
+	s := newShop(t)
+	_, err := s.db.Exec(`
+		WITH RECURSIVE numbers (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM numbers WHERE i < ?)
+		INSERT INTO yekbar_held_messages (consumer_name, message_id, state, reason, attempts, errors,
+			topic, ordering_key, event_id, event_source, event_type, event_subject, headers)
+		SELECT 'inventory', 'm-' || i, 'dead', 'crash', 1, '[]', '', '', 'm-' || i, '', '', '', '[]' FROM numbers`, n)
+	must.Succeed(t, err)
+	_, err = s.db.Exec(`
+		INSERT INTO yekbar_processed_messages (consumer_name, message_id, state)
+		SELECT consumer_name, message_id, state FROM yekbar_held_messages WHERE reason = 'crash'`)
+	must.Succeed(t, err)
+
+	replay := []string{"dead", "replay", "inventory", "--all", "--held-as", "crash", "--reason", "r"}
+	preview := s.object(0, append(replay, "--dry-run")...)
+	result := s.object(0, replay...)
+	for name, list := range map[string]any{"chosen": preview["chosen"], "done": result["done"]} {
+		if ids, _ := list.([]any); len(ids) != n || ids[0] != "m-1" || ids[n-1] != "m-5001" {
+			t.Errorf("%s has %d IDs, want %d, the oldest first", name, len(ids), n)
+		}
+	}
+	if preview["done"] == nil || result["batch"] == nil {
+		t.Errorf("the preview has done: %v, and the result has batch: %v", preview["done"], result["batch"])
+	}
+}

@@ -7,7 +7,7 @@ import (
 )
 
 // A BatchReader is a Reader that answers with one statement what a store's public methods
-// answer for one claim or one consumer. Get it from [BatchReaderFor].
+// answer for one claim, one consumer or a whole batch. Get it from [BatchReaderFor].
 type BatchReader interface {
 	// StandsFor reports whether store is the reader's own store, and no user's wrapper.
 	StandsFor(store any) bool
@@ -22,6 +22,12 @@ type BatchReader interface {
 	KeysWithID(ctx context.Context, consumer, id string) ([]string, error)
 	// HeldWithID returns the held messages that came with an ID. It reads all held messages.
 	HeldWithID(ctx context.Context, id string) ([]ClaimKey, error)
+
+	// Entries calls take for the audit entries about keys that were written under a consumer's name,
+	// in any order. They have only ID, Action, MessageID and Batch, and an empty Detail if one is stored.
+	Entries(ctx context.Context, consumer string, keys []string, take func(*yekbar.AuditEntry)) error
+	// Untried returns those of the keys that yekbar.ReplayStore.Untried would return.
+	Untried(ctx context.Context, batch string, keys []string) ([]string, error)
 }
 
 // A ClaimKey names a claim.

@@ -2,6 +2,7 @@ package memstore
 
 import (
 	"context"
+	"slices"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
@@ -50,4 +51,38 @@ func (r trailReader) HeldWithID(_ context.Context, id string) (found []trail.Cla
 		}
 	}
 	return found, nil
+}
+
+func (r trailReader) Entries(_ context.Context, consumer string, keys []string, take func(*yekbar.AuditEntry)) error {
+	r.s.mu.Lock()
+	defer r.s.mu.Unlock()
+
+	asked := map[string]bool{}
+	for _, key := range keys {
+		asked[key] = true
+	}
+
+	for i := range r.s.audit {
+		stored := &r.s.audit[i]
+		if stored.Consumer != consumer || !asked[stored.MessageID] {
+			continue
+		}
+
+		e := yekbar.AuditEntry{ID: stored.ID, Action: stored.Action, MessageID: stored.MessageID, Batch: stored.Batch}
+		if stored.Detail != nil {
+			e.Detail = []byte{}
+		}
+		take(&e)
+	}
+	return nil
+}
+
+func (r trailReader) Untried(_ context.Context, batch string, keys []string) ([]string, error) {
+	r.s.mu.Lock()
+	defer r.s.mu.Unlock()
+
+	_, consumer, _ := r.s.findBatch(batch)
+	return slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
+		return r.s.held[claimKey{consumer, key}].Version != mark(batch)
+	}), nil
 }

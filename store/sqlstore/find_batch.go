@@ -4,10 +4,12 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"maps"
 	"path"
 	"reflect"
 	"slices"
 
+	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -102,4 +104,43 @@ func (r batchReader) HeldWithID(ctx context.Context, id string) ([]trail.ClaimKe
 		return nil, fmt.Errorf("sqlstore: find the held messages with ID %q: %w", id, err)
 	}
 	return found, nil
+}
+
+func (r batchReader) Entries(ctx context.Context, consumer string, keys []string, take func(*yekbar.AuditEntry)) error {
+	// The audit log has a long ID as a hash.
+	asked := map[string]string{}
+	for _, key := range keys {
+		asked[key] = key
+		asked[query.LoggedID(key)] = key
+	}
+
+	among, args := r.s.sql.Among(slices.Sorted(maps.Keys(asked)))
+	err := r.s.read(ctx, func(rows *sql.Rows) error {
+		var e yekbar.AuditEntry
+		var hasDetail bool
+		if err := rows.Scan(&e.ID, &e.Action, &e.MessageID, &e.Batch, &hasDetail); err != nil {
+			return err
+		}
+
+		e.MessageID = asked[e.MessageID]
+		if hasDetail {
+			e.Detail = []byte{}
+		}
+		take(&e)
+		return nil
+	}, query.Clauses(
+		"SELECT id, action, message_id, COALESCE(batch, ''), detail IS NOT NULL",
+		"FROM "+r.s.sql.Table(schema.AuditLog),
+		r.s.sql.ForceIndex("`message`"),
+		query.OfConsumer+" AND "+among,
+	), append([]any{consumer}, args...)...)
+	if err != nil {
+		return fmt.Errorf("sqlstore: read the audit entries of %d messages of consumer %q: %w", len(keys), consumer, err)
+	}
+	return nil
+}
+
+func (r batchReader) Untried(ctx context.Context, batch string, keys []string) ([]string, error) {
+	among, args := r.s.sql.Among(keys)
+	return r.s.untriedIDs(ctx, batch, among, args)
 }

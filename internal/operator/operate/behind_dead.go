@@ -2,6 +2,7 @@ package operate
 
 import (
 	"context"
+	"iter"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/outbox"
@@ -16,19 +17,28 @@ type Blocked struct {
 	MoreBehindDead bool  `json:"more_behind_dead,omitempty"` // not all messages were read
 }
 
-// deadKeys has the position of each ordering key's first dead letter.
-type deadKeys map[string]int64
+// deadKeys has the position of each ordering key's first dead letter, by keyShare.hash.
+type deadKeys map[uint64]int64
 
-func (d deadKeys) add(key string, position int64) {
+func (d deadKeys) add(key uint64, position int64) {
 	if first, known := d[key]; !known || position < first {
 		d[key] = position
 	}
 }
 
 // isBehind reports whether a dead letter of the key comes before the position.
-func (d deadKeys) isBehind(key string, position int64) bool {
+func (d deadKeys) isBehind(key uint64, position int64) bool {
 	first, known := d[key]
 	return known && first < position
+}
+
+// sharesOfDead returns the shares of keys for a count that reads at most limit of the dead messages.
+// A limit of 0 is none.
+func (o *Operator) sharesOfDead(dead int64, limit int) iter.Seq[keyShare] {
+	if limit > 0 {
+		dead = min(dead, int64(limit))
+	}
+	return o.keyShares(dead)
 }
 
 // BehindDead counts the parked messages of a consumer that wait behind a dead letter. It reads few
@@ -43,15 +53,15 @@ func (o *Operator) countBehindDead(ctx context.Context, c *Consumer, limit int) 
 		return n, nil
 	}
 
-	eachOrdered := func(state yekbar.State, take func(key string, position int64)) error {
+	eachOrdered := func(state yekbar.State, share keyShare, take func(key uint64, position int64)) error {
 		filter := yekbar.HeldFilter{Consumer: c.Name, State: state, Limit: limit}
 		read := 0
 		for h, err := range o.survey.Heads(ctx, yekbar.HeadFilter{HeldFilter: filter, NoErrors: true}) {
 			if err != nil {
 				return err
 			}
-			if h.Ordered {
-				take(h.Message.OrderingKey, h.Position)
+			if key, belongs := share.hash(h.Message.OrderingKey); h.Ordered && belongs {
+				take(key, h.Position)
 			}
 			read++
 		}
@@ -59,35 +69,43 @@ func (o *Operator) countBehindDead(ctx context.Context, c *Consumer, limit int) 
 		return nil
 	}
 
-	dead := deadKeys{}
-	if err := eachOrdered(yekbar.StateDead, dead.add); err != nil || len(dead) == 0 {
-		return n, err
-	}
-
-	err = eachOrdered(yekbar.StateParked, func(key string, position int64) {
-		if dead.isBehind(key, position) {
-			n.BehindDead++
+	for share := range o.sharesOfDead(c.Dead, limit) {
+		dead := deadKeys{}
+		if err := eachOrdered(yekbar.StateDead, share, dead.add); err != nil {
+			return n, err
 		}
-	})
-	return n, err
+		if len(dead) == 0 {
+			continue
+		}
+
+		err := eachOrdered(yekbar.StateParked, share, func(key uint64, position int64) {
+			if dead.isBehind(key, position) {
+				n.BehindDead++
+			}
+		})
+		if err != nil {
+			return n, err
+		}
+	}
+	return n, nil
 }
 
 // countOutbox is CountOutbox with OutboxStats.BehindDead. For that figure it reads at most sample dead
 // rows and sample waiting ones. A sample of 0 is all of them.
-func countOutbox(ctx context.Context, q outbox.Queue, limit int64, sample int) (OutboxStats, error) {
+func (o *Operator) countOutbox(ctx context.Context, q outbox.Queue, limit int64, sample int) (OutboxStats, error) {
 	s, err := CountOutbox(ctx, q, limit)
 	survey, canList := q.(outbox.SurveyQueue)
 	if err != nil || !canList || s.Dead == 0 || s.HeldKeys == 0 {
 		return s, err
 	}
 
-	eachWithKey := func(state outbox.State, take func(key string, row *outbox.Row)) error {
+	eachWithKey := func(state outbox.State, share keyShare, take func(key uint64, row *outbox.Row)) error {
 		read := 0
 		for row, err := range survey.Heads(ctx, outbox.Filter{State: state, Limit: sample}) {
 			if err != nil {
 				return err
 			}
-			if key := row.Message.OrderingKey; key != "" {
+			if key, belongs := share.hash(row.Message.OrderingKey); row.Message.OrderingKey != "" && belongs {
 				take(key, row)
 			}
 			read++
@@ -96,21 +114,28 @@ func countOutbox(ctx context.Context, q outbox.Queue, limit int64, sample int) (
 		return nil
 	}
 
-	dead := deadKeys{}
-	err = eachWithKey(outbox.Dead, func(key string, row *outbox.Row) { dead.add(key, row.Position) })
-	if err != nil || len(dead) == 0 {
-		return s, err
-	}
-
-	err = eachWithKey(outbox.Waiting, func(key string, row *outbox.Row) {
-		switch {
-		case !dead.isBehind(key, row.Position):
-		case row.Attempts > 0:
-			// This row was tried, so the dead letter doesn't hold the key. Later rows wait for this row.
-			delete(dead, key)
-		case row.Held:
-			s.BehindDead++
+	for share := range o.sharesOfDead(s.Dead, sample) {
+		dead := deadKeys{}
+		if err := eachWithKey(outbox.Dead, share, func(key uint64, row *outbox.Row) { dead.add(key, row.Position) }); err != nil {
+			return s, err
 		}
-	})
-	return s, err
+		if len(dead) == 0 {
+			continue
+		}
+
+		err := eachWithKey(outbox.Waiting, share, func(key uint64, row *outbox.Row) {
+			switch {
+			case !dead.isBehind(key, row.Position):
+			case row.Attempts > 0:
+				// This row was tried, so the dead letter doesn't hold the key. Later rows wait for this row.
+				delete(dead, key)
+			case row.Held:
+				s.BehindDead++
+			}
+		})
+		if err != nil {
+			return s, err
+		}
+	}
+	return s, nil
 }

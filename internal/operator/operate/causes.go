@@ -9,15 +9,18 @@ import (
 	"github.com/yekbar-go/yekbar/internal/records/errortext"
 )
 
-// mostCauses is how many causes are kept in memory. Errors with random words can have as
-// many causes as messages.
-const mostCauses = 20_000
+// These limit the causes that are kept in memory, and the bytes of their texts. Errors with random
+// words can have as many causes as messages.
+const (
+	mostCauses     = 20_000
+	mostCauseBytes = 16 << 20
+)
 
 // Causes has the causes of dead messages, the most frequent one first.
 type Causes struct {
 	Causes []*Cause `json:"causes"`
-	// Others counts the messages that are in no cause, because there were more than
-	// mostCauses. Some of them may belong to a listed cause, whose count is then too low.
+	// Others counts the messages that are in no cause, because there were too many
+	// causes. Some of them may belong to a listed cause, whose count is then too low.
 	Others int `json:"other_messages,omitempty"`
 	// Some bugs make no dead message: a misspelt column costs no attempt, and a misspelt topic
 	// fails in the outbox. These have the most frequent causes in a sample of such messages.
@@ -25,6 +28,8 @@ type Causes struct {
 	Outbox []*Cause `json:"outbox_causes,omitempty"` // HeldAs is the state
 	// Problems has failures such as an expired API key.
 	Problems []Problem `json:"worker_problems,omitempty"`
+
+	bytes int // of the texts in Causes
 }
 
 // A Cause counts the dead messages of a consumer that died of the same error.
@@ -84,9 +89,10 @@ func (all *Causes) count(h *yekbar.Head, known map[causeKey]*Cause) {
 	}
 
 	// At the limit, the rarer half of the causes makes room.
-	if len(known) == mostCauses {
-		for _, rare := range all.keep(mostCauses / 2) {
+	if len(known) == mostCauses || all.bytes > mostCauseBytes {
+		for _, rare := range all.keep(len(known) / 2) {
 			delete(known, causeKey{rare.Consumer, rare.HeldAs, rare.Error})
+			all.bytes -= len(rare.Error) + len(rare.Newest)
 		}
 	}
 
@@ -102,6 +108,7 @@ func (all *Causes) count(h *yekbar.Head, known map[causeKey]*Cause) {
 	}
 	known[key] = cause
 	all.Causes = append(all.Causes, cause)
+	all.bytes += len(cause.Error) + len(cause.Newest)
 }
 
 // keep sorts the causes, and moves all but the first n to Others. It returns those.

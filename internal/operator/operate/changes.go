@@ -24,15 +24,15 @@ type Chosen struct {
 
 	version yekbar.Version // in which it was read
 	undoID  string         // the ID by which it is restored
-	held    heldPlace      // only of a parked or dead message
+	place   place
 }
 
-// A heldPlace says where and since when a message is held.
-type heldPlace struct {
-	position int64
+// A place says where a message stands in its list, and when it has failed.
+type place struct {
+	position int64 // of its row, or of its entry in the audit log
 	at       time.Time
-	key      string // its ordering key
-	ordered  bool
+	hasKey   bool // it is held, and has an ordering key
+	ordered  bool // the later messages of that key wait for it
 }
 
 func (m *Chosen) warn(note string) {
@@ -50,9 +50,13 @@ type Skipped struct {
 // Changes is the result of a plan that changes messages.
 type Changes struct {
 	Change
-	DryRun  bool
-	All     bool     // the messages were chosen by a filter, not named
-	Done    []Chosen // with DryRun: the messages that would be changed
+	DryRun bool
+	All    bool // the messages were chosen by a filter, not named
+	// Changed and NotChanged count the chosen messages. With DryRun, nothing was changed yet.
+	Changed, NotChanged int
+	// Done and Skipped list these messages. With All, they have only the first 5,000; but see
+	// [Listing]. Skipped also lacks the messages that a large plan has not found again.
+	Done    []Chosen
 	Skipped []Skipped
 	// LeftOut counts the messages that All leaves out, by their reason.
 	LeftOut map[string]int
@@ -65,18 +69,53 @@ type Changes struct {
 	Batch string
 	// PlannedAt is the time of the store's clock when the plan was made.
 	PlannedAt time.Time
+
+	mostListed int            // the limit of Done and Skipped; 0: none
+	list       func(*Changes) // see Listing; may be nil
+	hasKey     bool           // one of the changed messages has an ordering key
+}
+
+// Listing returns a plan whose results name all changed messages, however many they are. Before
+// Done outgrows its limit, the plan calls list with the result so far, and then empties Done.
+func Listing(p *Plan[Changes], list func(*Changes)) *Plan[Changes] {
+	listing := *p
+	listing.result.list = list
+	return &listing
 }
 
 // Err says how many messages were skipped. It returns nil if none was.
 func (r *Changes) Err() error {
 	switch {
-	case len(r.Skipped) == 0:
+	case r.NotChanged == 0:
 		return nil
-	case len(r.Done) == 0:
+	case r.Changed == 0:
 		return NotFound("nothing was changed")
 	}
-	return Partly("%d of %d messages were not changed", len(r.Skipped), len(r.Done)+len(r.Skipped))
+	return Partly("%d of %d messages were not changed", r.NotChanged, r.Changed+r.NotChanged)
 }
+
+// add records m as changed.
+func (r *Changes) add(m Chosen) {
+	if r.list != nil && r.isFull(len(r.Done)) {
+		r.list(r)
+		r.Done = nil
+	}
+	if !r.isFull(len(r.Done)) {
+		r.Done = append(r.Done, m)
+	}
+	r.Changed++
+	r.hasKey = r.hasKey || m.place.hasKey
+}
+
+// addSkipped records m as not changed.
+func (r *Changes) addSkipped(m Chosen, why *Error) {
+	if !r.isFull(len(r.Skipped)) {
+		r.Skipped = append(r.Skipped, Skipped{m.ID, m.Position, why})
+	}
+	r.NotChanged++
+}
+
+func (r *Changes) isFull(listed int) bool { return r.mostListed > 0 && listed >= r.mostListed }
 
 // skip records m as skipped if err is an ErrNotFound. It returns any other error.
 func (r *Changes) skip(m Chosen, err error) error {
@@ -84,15 +123,17 @@ func (r *Changes) skip(m Chosen, err error) error {
 	if why == nil {
 		return err
 	}
-	r.Skipped = append(r.Skipped, Skipped{m.ID, m.Position, why})
+	r.addSkipped(m, why)
 	return nil
 }
 
 // A bulk describes a plan that changes messages one by one.
 type bulk struct {
-	Changes           // as far as they are known beforehand
-	messages []Chosen // the oldest first
-	question string   // begins Plan.Question; default: the action's verb
+	Changes  // as far as they are known beforehand
+	messages selection
+	question string // begins Plan.Question; default: the action's verb
+	// chooses reports whether All chooses a held message, apart from its limit; nil for others.
+	chooses func(context.Context, *yekbar.HeldMessage) (bool, error)
 	// do changes a message. An ErrNotFound skips it.
 	do func(ctx context.Context, m Chosen, by yekbar.Actor) error
 	// doMany is tried before do, and returns the IDs that it has changed; may be nil.
@@ -128,22 +169,42 @@ func (o *Operator) planBulk(ctx context.Context, b *bulk) (_ *Plan[Changes], err
 	}
 	b.now = o.Now
 	b.Skipped = slices.Clip(b.Skipped) // each result appends to a copy
+	if b.All {
+		b.mostListed = o.pageSize
+	}
+
 	p := &Plan[Changes]{result: b.Changes, preview: b.preview, apply: b.apply}
-	if b.All && len(b.messages) > 0 {
-		p.Question = cmp.Or(b.question, verbs[b.Action], b.Action) + " " + words.Plural(len(b.messages), "message", "messages") + " of " + b.of()
+	if b.All && b.messages.count > 0 {
+		p.Question = cmp.Or(b.question, verbs[b.Action], b.Action) + " " + words.Plural(b.messages.count, "message", "messages") + " of " + b.of()
 	}
 	return p, nil
 }
 
-func (b *bulk) preview(ctx context.Context, r *Changes) (err error) {
+func (b *bulk) preview(ctx context.Context, r *Changes) error {
 	r.DryRun = true
-	var refusals map[string]error
-	if b.refusals != nil {
-		if refusals, err = b.refusals(ctx, b.messages); err != nil {
-			return err
+	return b.eachPage(ctx, r, func(page []Chosen) (err error) {
+		var refusals map[string]error
+		if b.refusals != nil {
+			if refusals, err = b.refusals(ctx, page); err != nil {
+				return err
+			}
 		}
+		return r.each(page, func(m Chosen) error { return refusals[m.ID] })
+	})
+}
+
+// eachPage has do sort the chosen messages into r. The messages that somebody else has changed
+// before their page was read count as not changed.
+func (b *bulk) eachPage(ctx context.Context, r *Changes, do func([]Chosen) error) error {
+	missing := b.messages.count
+	err := b.messages.eachPage(ctx, func(page []Chosen) error {
+		missing -= len(page)
+		return do(page)
+	})
+	if err == nil {
+		r.NotChanged += missing
 	}
-	return r.each(b.messages, func(m Chosen) error { return refusals[m.ID] })
+	return err
 }
 
 func (b *bulk) apply(ctx context.Context, r *Changes, by yekbar.Actor) error {
@@ -157,16 +218,15 @@ func (b *bulk) apply(ctx context.Context, r *Changes, by yekbar.Actor) error {
 	if b.doAll != nil {
 		err = b.doAll(ctx, r, by)
 	} else {
-		err = b.doEach(ctx, r, by)
+		err = b.eachPage(ctx, r, func(page []Chosen) error { return b.change(ctx, r, page, by) })
 	}
 
 	// Some messages may be changed even after an error, so the result is completed in any case.
 	replaysAll := r.All && r.Action == audit.Replay
-	hasKey := func(m Chosen) bool { return m.held.key != "" }
-	if replaysAll && slices.ContainsFunc(r.Done, hasKey) {
+	if replaysAll && r.hasKey {
 		r.Warn("some of them have an ordering key, and later messages of it may have been applied already; claims don't store the key")
 	}
-	if b.undo != "" && len(r.Done) > 0 {
+	if b.undo != "" && r.Changed > 0 {
 		r.Undo = b.undoCommand(r, began)
 	}
 	return err
@@ -188,10 +248,11 @@ func (b *bulk) undoCommand(r *Changes, began time.Time) *Command {
 	return &undo
 }
 
-func (b *bulk) doEach(ctx context.Context, r *Changes, by yekbar.Actor) (err error) {
-	left := b.messages
+// change changes some of the chosen messages, and sorts them into r.
+func (b *bulk) change(ctx context.Context, r *Changes, messages []Chosen, by yekbar.Actor) (err error) {
+	left := messages
 	if b.doMany != nil {
-		if left, err = b.inParts(r, func(part []Chosen) ([]string, error) { return b.doMany(ctx, part, by) }); err != nil {
+		if left, err = r.eachPart(messages, func(part []Chosen) ([]string, error) { return b.doMany(ctx, part, by) }); err != nil {
 			return err
 		}
 	}
@@ -202,7 +263,7 @@ func (b *bulk) doEach(ctx context.Context, r *Changes, by yekbar.Actor) (err err
 func (r *Changes) each(messages []Chosen, do func(Chosen) error) error {
 	for _, m := range messages {
 		if err := do(m); err == nil {
-			r.Done = append(r.Done, m)
+			r.add(m)
 		} else if err := r.skip(m, err); err != nil {
 			return err
 		}
@@ -210,18 +271,15 @@ func (r *Changes) each(messages []Chosen, do func(Chosen) error) error {
 	return nil
 }
 
-// perTransaction is how many messages a store changes at once.
-const perTransaction = 500
-
-// inParts has do change the messages in parts, and adds those to r that it has changed. It
+// eachPart has do change the messages in parts, and adds those to r that it has changed. It
 // returns the others, as far as it came.
-func (b *bulk) inParts(r *Changes, do func(part []Chosen) (done []string, err error)) (left []Chosen, err error) {
-	for part := range slices.Chunk(b.messages, perTransaction) {
+func (r *Changes) eachPart(messages []Chosen, do func(part []Chosen) (done []string, err error)) (left []Chosen, err error) {
+	for part := range slices.Chunk(messages, perTransaction) {
 		ids, err := do(part)
 		done := setOf(ids)
 		for _, m := range part {
 			if done[m.ID] {
-				r.Done = append(r.Done, m)
+				r.add(m)
 			} else {
 				left = append(left, m)
 			}
@@ -243,8 +301,8 @@ func versionsOf(messages []Chosen) map[string]yekbar.Version {
 
 // skipChanged records that somebody else was faster.
 func (r *Changes) skipChanged(m Chosen) {
-	r.Skipped = append(r.Skipped, Skipped{ID: m.ID, Why: NotFound("message %q of consumer %q was changed after it was chosen. To see what became of it: ", m.ID, r.Consumer).
-		Then(Run("claims show", r.Consumer, m.ID))})
+	r.addSkipped(m, NotFound("message %q of consumer %q was changed after it was chosen. To see what became of it: ", m.ID, r.Consumer).
+		Then(Run("claims show", r.Consumer, m.ID)))
 }
 
 func setOf[T comparable](all []T) map[T]bool {

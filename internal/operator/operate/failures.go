@@ -18,12 +18,15 @@ const Discarded yekbar.State = "discarded"
 // dead ones have an index in the order of their positions.
 var mostFailures = map[yekbar.State]int{yekbar.StateDead: 20_000, yekbar.StateParked: 2000, Discarded: 1000}
 
+// mostFailureBytes is how many bytes of errors Failures keeps for a consumer.
+const mostFailureBytes = 16 << 20
+
 // Failures has dead, parked or discarded messages by their cause.
 type Failures struct {
 	Now    time.Time
 	Groups []*Group // the largest first
 	// Cut names the consumers that have more messages than were read: by default the newest
-	// 20,000 dead, 2,000 parked or 1,000 discarded ones.
+	// 20,000 dead, 2,000 parked or 1,000 discarded ones, or fewer if their errors are long.
 	Cut []string
 }
 
@@ -64,20 +67,24 @@ func (o *Operator) Failures(ctx context.Context, state yekbar.State, consumer st
 	for _, c := range consumers {
 		// One message beyond the limit shows that the consumer has more.
 		newest := yekbar.HeadFilter{HeldFilter: yekbar.HeldFilter{Consumer: c.Name, State: state, Limit: limit + 1}, Brief: true}
-		read := 0
+		kept, bytes, isCut := 0, 0, false
 		err := o.eachFailure(ctx, newest, func(h *yekbar.Head) {
-			read++
-			if read > limit {
-				f.Cut = append(f.Cut, c.Name)
+			if kept == limit || bytes > mostFailureBytes {
+				isCut = true
 				return
 			}
 
 			m := newFailure(h, state)
+			kept++
+			bytes += len(m.Error)
 			g := groups.of(h, m.Error)
 			g.Messages = append(g.Messages, m)
 		})
 		if err != nil {
 			return Failures{}, err
+		}
+		if isCut {
+			f.Cut = append(f.Cut, c.Name)
 		}
 	}
 

@@ -149,7 +149,7 @@ func (o *Operator) OutboxStats(ctx context.Context) (OutboxStats, error) {
 	if err != nil {
 		return OutboxStats{}, err
 	}
-	return countOutbox(ctx, q, 0, 0)
+	return o.countOutbox(ctx, q, 0, 0)
 }
 
 // CountOutbox stops each count at limit, if the queue can. A limit of 0 is none.

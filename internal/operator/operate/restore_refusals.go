@@ -2,12 +2,12 @@ package operate
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/operator/dbadmin"
+	"github.com/yekbar-go/yekbar/internal/operator/lookup"
 	"github.com/yekbar-go/yekbar/internal/records/refuse"
 )
 
@@ -17,6 +17,14 @@ import (
 func (o *Operator) auditNames(ctx context.Context, consumer string) (names []string, err error) {
 	if db, ok := dbadmin.Of(o.can.SQL); ok {
 		names, err = db.FormerNames(ctx, consumer)
+		return append(names, consumer), err
+	}
+
+	all, err := o.can.Trail().Consumers(ctx)
+	for _, c := range all {
+		if c.Name == consumer {
+			names = slices.Clone(c.FormerNames)
+		}
 	}
 	return append(names, consumer), err
 }
@@ -26,81 +34,48 @@ func (o *Operator) restoreRefusals(ctx context.Context, consumer string, ids []s
 	if err != nil {
 		return nil, err
 	}
-	refusals, err := o.withoutCopy(ctx, names, ids, func(e *yekbar.AuditEntry) bool {
-		return slices.Contains(names, e.Consumer) && audit.Of(e.Action).Discards(e.Detail)
-	})
+	refusals, err := o.withoutCopy(ctx, names, ids, func(e *yekbar.AuditEntry) bool { return audit.Of(e.Action).Discards(e.Detail) })
 	if err != nil {
 		return nil, err
 	}
-	for _, id := range ids {
-		c, err := o.readClaim(ctx, consumer, id)
-		if err != nil && !errors.Is(err, yekbar.ErrNoClaim) {
-			return nil, err
-		}
-		h, err := o.search().Held(ctx, consumer, id)
-		if err != nil {
-			return nil, err
-		}
-		if why := refuse.Restore(c.State, h); why != "" {
-			refusals[id] = why
-		}
-	}
-	return refusals, nil
+	return refusals, o.refuseByClaims(ctx, consumer, ids, refusals)
 }
 
-// fewMessages is for how many messages the audit log is asked one by one. For more, it is
-// read once from its end.
-const fewMessages = 50
+// refuseByClaims adds a refusal for each message that is held or applied.
+func (o *Operator) refuseByClaims(ctx context.Context, consumer string, ids []string, refusals map[string]string) error {
+	keys := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !lookup.CanBeKey(id) })
+	for part := range slices.Chunk(keys, perTransaction) {
+		records, err := o.can.Trail().Records(ctx, consumer, part)
+		if err != nil {
+			return err
+		}
+
+		for id, record := range records {
+			var held *yekbar.HeldMessage
+			if record.HeldAs != "" {
+				held = &yekbar.HeldMessage{State: record.State}
+			}
+			if why := refuse.Restore(record.State, held); why != "" {
+				refusals[id] = why
+			}
+		}
+	}
+	return nil
+}
 
 // withoutCopy returns a refusal for each message of which the audit log has no copy. Of a
 // message's entries, only the newest one counts for which decides returns true. names has the
 // consumer's present and former names.
 func (o *Operator) withoutCopy(ctx context.Context, names, ids []string, decides func(*yekbar.AuditEntry) bool) (map[string]string, error) {
-	// Each message is refused until its copy is found.
+	newest, err := o.newestEntries(ctx, names, ids, decides)
+	if err != nil {
+		return nil, err
+	}
+
 	refusals := map[string]string{}
 	for _, id := range ids {
-		refusals[id] = noCopy
-	}
-
-	// A message may have entries under several names. This map has the ID of its newest one.
-	newest := map[string]int64{}
-
-	// The audit log lists its newest entries first, so a search needs one entry for each message.
-	search := func(f yekbar.AuditFilter, ids ...string) error {
-		missing := setOf(ids)
-		for entry, err := range o.store.Audit(ctx, f) {
-			if err != nil || len(missing) == 0 {
-				return err
-			}
-
-			id := entry.MessageID
-			if !missing[id] || !decides(entry) {
-				continue
-			}
-			delete(missing, id)
-
-			if entry.ID <= newest[id] {
-				continue
-			}
-			newest[id] = entry.ID
-			if entry.Detail == nil {
-				refusals[id] = noCopy
-			} else {
-				delete(refusals, id)
-			}
-		}
-		return nil
-	}
-
-	if len(ids) > fewMessages {
-		return refusals, search(yekbar.AuditFilter{}, ids...)
-	}
-
-	for _, name := range names {
-		for _, id := range ids {
-			if err := search(yekbar.AuditFilter{Consumer: name, MessageID: id}, id); err != nil {
-				return nil, err
-			}
+		if e := newest[id]; e == nil || e.Detail == nil {
+			refusals[id] = noCopy
 		}
 	}
 	return refusals, nil

@@ -53,8 +53,8 @@ func BenchmarkBulkChanges(b *testing.B) {
 						b.Fatal(err)
 					}
 					r, err := p.Apply(ctx, yekbar.Actor{Name: "ada", Reason: "a benchmark"})
-					if err != nil || len(r.Done) != n {
-						b.Fatalf("%s changed %d messages: %v", what, len(r.Done), err)
+					if err != nil || r.Changed != n {
+						b.Fatalf("%s changed %d messages: %v", what, r.Changed, err)
 					}
 					batch, spent[what] = r.Batch, time.Since(began)
 				}

@@ -73,7 +73,7 @@ func (p *Printer) Following(b operate.Batch, stalled bool) error {
 func (p *Printer) batch(r *operate.Changes) {
 	p.Say("batch: %s", r.Batch)
 	p.Say("follow: %s", p.line(operate.Run("dead progress", r.Batch)))
-	if r.Action == audit.Replay && len(r.Done) > 0 {
+	if r.Action == audit.Replay && r.Changed > 0 {
 		p.Say("stop: %s", p.line(stopCommand(r.Batch)))
 	}
 }

@@ -17,109 +17,69 @@ import (
 // changes prints the result of a plan that changes messages one by one. failed is the
 // error that stopped it. It returns the error that decides the exit status.
 func (p *Printer) changes(r *operate.Changes, failed error) error {
-	// A restore names its messages by their IDs, also in the outbox.
-	restore := r.Action == audit.Restore || r.Action == audit.OutboxRestore
-	byPosition := r.Consumer == "" && !restore
 	switch {
 	case failed != nil && r.DryRun:
 		return failed
-	case restore || r.DryRun:
-	case failed != nil && len(r.Done) > 0:
-		failed = fmt.Errorf("%s done, then: %w", messages(len(r.Done)), failed)
-	case failed == nil && len(r.Done) == 0 && len(r.Skipped) == 1 && !r.All:
+	case isRestore(r) || r.DryRun:
+	case failed != nil && r.Changed > 0:
+		failed = fmt.Errorf("%s done, then: %w", messages(r.Changed), failed)
+	case failed == nil && r.Changed == 0 && len(r.Skipped) == 1 && !r.All:
 		return r.Skipped[0].Why
 	}
-	if !p.Object(p.changesJSON(r, byPosition)) {
-		p.changesText(r, byPosition)
+	if !p.changesObject(r, nil) {
+		p.changesText(r)
 	}
 	return cmp.Or(failed, r.Err())
+}
+
+func isRestore(r *operate.Changes) bool {
+	return r.Action == audit.Restore || r.Action == audit.OutboxRestore
+}
+
+// byPosition reports whether the messages are named by their positions. A restore names them by
+// their IDs, also in the outbox.
+func byPosition(r *operate.Changes) bool { return r.Consumer == "" && !isRestore(r) }
+
+// listEarly prints the messages that a large plan has changed so far, because its result can't
+// keep them. In JSON it begins the object with their list, and changesObject ends both.
+func (p *Printer) listEarly(r *operate.Changes) {
+	switch {
+	case p.JSON:
+		p.listJSON(r)
+	case r.DryRun:
+		p.listChosen(r)
+	}
 }
 
 // followed is changes for a replay whose batch is waited for.
 func (p *Printer) followed(r *operate.Changes, follow func() (operate.Batch, error)) error {
 	if !p.JSON {
-		p.changesText(r, false)
+		p.changesText(r)
 	}
 	b, err := follow()
-	j := p.changesJSON(r, false)
 	if err != nil {
-		p.Object(j)
+		p.changesObject(r, nil)
 		return err
 	}
-	j.Progress = &b
-	if !p.Object(j) {
+	if !p.changesObject(r, &b) {
 		p.Say("%s", counts(b))
 		p.batchSteps(b, "")
 	}
 	return cmp.Or(b.Err(), r.Err())
 }
 
-// changesJSON names each message by its ID or by its position.
-type changesJSON struct {
-	Action   string        `json:"action"`
-	Consumer *string       `json:"consumer,omitzero"`
-	By       string        `json:"by"`
-	Reason   string        `json:"reason"`
-	DryRun   bool          `json:"dry_run,omitempty"`
-	Chosen   []any         `json:"chosen,omitempty"`
-	Done     []any         `json:"done"`
-	NotDone  []notDoneJSON `json:"not_done"`
-	// Messages that are named by their positions have neither of these, nor Consumer.
-	Order   []orderJSON    `json:"order,omitzero"`
-	LeftOut map[string]int `json:"left_out,omitzero"`
-
-	Batch    string         `json:"batch,omitempty"`
-	Progress *operate.Batch `json:"progress,omitempty"`
-}
-
-type notDoneJSON struct {
-	MessageID any    `json:"message_id,omitzero"`
-	Position  any    `json:"position,omitzero"`
-	Error     string `json:"error"`
-}
-
-type orderJSON struct {
-	MessageID string   `json:"message_id"`
-	Warning   bool     `json:"warning"`
-	Notes     []string `json:"notes"`
-}
-
-func (p *Printer) changesJSON(r *operate.Changes, byPosition bool) changesJSON {
-	j := changesJSON{Action: r.Action, By: r.By, Reason: r.Reason, DryRun: r.DryRun, Done: []any{}, NotDone: []notDoneJSON{}, LeftOut: r.LeftOut, Batch: r.Batch}
-	if !byPosition {
-		j.Consumer = &r.Consumer
-		j.Order = []orderJSON{}
-	}
-	for _, m := range r.Done {
-		var name any = m.ID
-		if byPosition {
-			name = m.Position
-		}
-		if r.DryRun {
-			j.Chosen = append(j.Chosen, name)
-		} else if j.Done = append(j.Done, name); len(m.Notes) > 0 {
-			j.Order = append(j.Order, orderJSON{m.ID, m.Warning, m.Notes})
-		}
-	}
-	for _, m := range r.Skipped {
-		n := notDoneJSON{MessageID: m.ID, Error: m.Why.Text(p.Connection)}
-		if byPosition {
-			n.MessageID = nil
-			n.Position = m.Position
-		}
-		j.NotDone = append(j.NotDone, n)
-	}
-	return j
-}
-
-func (p *Printer) changesText(r *operate.Changes, byPosition bool) {
+func (p *Printer) changesText(r *operate.Changes) {
 	for _, m := range r.Skipped {
 		p.Note("not done: %s", words.Safe(m.Why.Text(p.Connection)))
+	}
+	if n := r.NotChanged - len(r.Skipped); n > 0 {
+		p.Note("not done: %s, which %s not listed", messages(n), words.Form(n, "is", "are"))
 	}
 	p.leftOut(r)
 	if r.DryRun {
 		p.warn(r.Warnings...)
-		p.dryRun(r, byPosition)
+		p.listChosen(r)
+		p.Say("%s would change %s; nothing was changed", r.Action, messages(r.Changed))
 		return
 	}
 	for _, m := range r.Done {
@@ -133,18 +93,18 @@ func (p *Printer) changesText(r *operate.Changes, byPosition bool) {
 	}
 	p.warn(r.Warnings...)
 	if r.All {
-		p.Say("%s: %s", r.Action, messages(len(r.Done)))
+		p.Say("%s: %s", r.Action, messages(r.Changed))
 	}
 	for _, m := range r.Done {
 		switch {
 		case r.All:
-		case byPosition:
+		case byPosition(r):
 			p.Say("%d: %s", m.Position, r.Outcome)
 		default:
 			p.Say("%s: %s", words.ShellQuote(m.ID), r.Outcome)
 		}
 	}
-	if r.DueFor != nil && len(r.Done) > 0 {
+	if r.DueFor != nil && r.Changed > 0 {
 		p.Say("%s", whenHandled(r.PlannedAt, r.DueFor))
 	}
 	if r.Batch != "" {
@@ -155,9 +115,10 @@ func (p *Printer) changesText(r *operate.Changes, byPosition bool) {
 	}
 }
 
-func (p *Printer) dryRun(r *operate.Changes, byPosition bool) {
+// listChosen prints the messages of a dry run.
+func (p *Printer) listChosen(r *operate.Changes) {
 	for _, m := range r.Done {
-		if byPosition {
+		if byPosition(r) {
 			p.Say("%d  %s", m.Position, words.ShellQuote(m.ID))
 		} else {
 			p.Say("%s  %s", words.ShellQuote(m.ID), m.Reason)
@@ -167,7 +128,6 @@ func (p *Printer) dryRun(r *operate.Changes, byPosition bool) {
 			p.Say("    %s", words.Safe(n))
 		}
 	}
-	p.Say("%s would change %s; nothing was changed", r.Action, messages(len(r.Done)))
 }
 
 func (p *Printer) leftOut(r *operate.Changes) {

@@ -25,6 +25,10 @@ type Decision struct {
 // CarryOut previews or applies a plan, and prints the result.
 func CarryOut[R any](ctx context.Context, p *Printer, plan *operate.Plan[R], d Decision) error {
 	p.warn(plan.Warnings...)
+	if bulk, ok := any(plan).(*operate.Plan[operate.Changes]); ok {
+		plan = any(operate.Listing(bulk, p.listEarly)).(*operate.Plan[R])
+	}
+
 	run := plan.Apply
 	switch {
 	case d.DryRun:
@@ -45,7 +49,7 @@ func CarryOut[R any](ctx context.Context, p *Printer, plan *operate.Plan[R], d D
 	result, err := run(ctx, d.By)
 	switch r := any(result).(type) {
 	case operate.Changes:
-		if d.Follow != nil && err == nil && !r.DryRun && (r.Batch != "" || len(r.Done) > 0) {
+		if d.Follow != nil && err == nil && !r.DryRun && (r.Batch != "" || r.Changed > 0) {
 			return p.followed(&r, func() (operate.Batch, error) { return d.Follow(ctx, &r) })
 		}
 		return p.changes(&r, err)

@@ -24,7 +24,8 @@ type Printer struct {
 	// the same tables.
 	Connection string
 
-	err error
+	err        error
+	listIsOpen bool // see listJSON
 }
 
 // Err returns the first error of a write.
