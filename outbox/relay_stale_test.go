@@ -51,7 +51,7 @@ func TestMessagesErasedOrDiscardedDuringAnOutageAreNotSent(t *testing.T) {
 			l.want(slices.DeleteFunc(p.payloads(), func(s string) bool { return s == "6" }), "2", "4")
 
 			for _, want := range []int{1, 0} {
-				if found, _ := l.store.Eraser().Find(t.Context(), erasure.Query{Key: "k"}); len(found) != want {
+				if found, _ := erasure.Find(t.Context(), l.store.Eraser(), erasure.Query{Key: "k"}); len(found) != want {
 					t.Errorf("with ExpireCopies the audit log has %d copies, want %d", len(found), want)
 				}
 				pass(time.Hour)

@@ -75,7 +75,7 @@ func TestAWorkerLetsOnlyExpireWhatItsConfigSays(t *testing.T) {
 			publish(t, l.broker, messages(2)...) // late copies are not stored again
 			runFor(time.Second)
 			for id, age := range map[string]time.Duration{"m-1": c.ExpireCopies, "m-2": c.ExpireDead} {
-				if found, _ := l.store.Eraser().Find(t.Context(), erasure.Query{ID: id}); (len(found) == 0) != (age > 0) {
+				if found, _ := erasure.Find(t.Context(), l.store.Eraser(), erasure.Query{ID: id}); (len(found) == 0) != (age > 0) {
 					t.Errorf("with the age %v, %s has the traces %+v", age, id, found)
 				}
 			}

@@ -36,7 +36,7 @@ Erasing doesn't stop a call or a publication that has begun, or a message that a
 
 Upgrade all processes first. Releases without this command neither run nor restore an erased message. But their relays send the rows in their memory, and their claims forget deletes the claim. They answer a repeat with the text "yekbar: this result was erased", or over HTTP with the status 500.
 
-JSON: action, consumer, message_id, by, reason, warnings[], dry_run, messages[]{place, consumer, message_id, discarded}, left[] with the same fields; with --key not_searched{results, attempts, audit_log}, each at most 10000.
+JSON: action, consumer, message_id, by, reason, warnings[], dry_run, messages[]{place, consumer, message_id, discarded}, left[] with the same fields; with --key not_searched{results, attempts, audit_log}, each at most 10000. If a key has more than 20000 messages, unlisted counts those that messages[] leaves out.
 
 Examples:
 

@@ -22,10 +22,10 @@ type Store interface{ Eraser() Eraser }
 
 // An Eraser finds and removes content. A consumer's name includes its former names.
 type Eraser interface {
-	// Find returns the traces that q matches: those of one table oldest first, and held
+	// Search calls take for the traces that q matches: those of one table oldest first, and held
 	// messages before their other traces. It reads whole tables, without locks, but neither
-	// claims nor results.
-	Find(ctx context.Context, q Query) ([]Trace, error)
+	// claims nor results. take must not use the store.
+	Search(ctx context.Context, q Query, take func(Trace)) error
 	// Keyless counts the rows that have content but no ordering key, by table. Each count stops
 	// at MostKeyless.
 	Keyless(ctx context.Context) (map[string]int, error)
@@ -44,6 +44,14 @@ type Eraser interface {
 	// ExpireDead erases old dead messages, and returns their positions. It keeps those that may
 	// have taken effect, that hold their key, or that a person has brought back within the age.
 	ExpireDead(ctx context.Context, s Step) ([]int64, error)
+}
+
+// Find returns all traces of [Eraser.Search].
+func Find(ctx context.Context, e Eraser, q Query) (found []Trace, _ error) {
+	if err := e.Search(ctx, q, func(t Trace) { found = append(found, t) }); err != nil {
+		return nil, err
+	}
+	return found, nil
 }
 
 // ErrPending says that a message was not erased.

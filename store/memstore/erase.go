@@ -20,12 +20,12 @@ func (s *Store) Eraser() erasure.Eraser { return eraser{s} }
 
 type eraser struct{ *Store }
 
-func (s eraser) Find(_ context.Context, q erasure.Query) (found []erasure.Trace, _ error) {
+func (s eraser) Search(_ context.Context, q erasure.Query, take func(erasure.Trace)) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	add := func(t erasure.Trace) {
 		if q.Match(t) {
-			found = append(found, t)
+			take(t)
 		}
 	}
 	for _, position := range slices.Sorted(maps.Keys(s.outbox.rows)) {
@@ -59,7 +59,7 @@ func (s eraser) Find(_ context.Context, q erasure.Query) (found []erasure.Trace,
 			add(heldcopy.Trace(&e))
 		}
 	}
-	return found, nil
+	return nil
 }
 
 func (s eraser) Keyless(context.Context) (map[string]int, error) {

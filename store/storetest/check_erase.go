@@ -30,7 +30,7 @@ func (e *env[Tx]) eraser() erasure.Eraser {
 
 func (e *env[Tx]) traces(q erasure.Query, want int) []erasure.Trace {
 	e.Helper()
-	all := get(e, "Find", func() ([]erasure.Trace, error) { return e.eraser().Find(e.ctx, q) })
+	all := get(e, "Find", func() ([]erasure.Trace, error) { return erasure.Find(e.ctx, e.eraser(), q) })
 	if len(all) != want {
 		e.Fatalf("Find of %+v returned %+v, want %d traces", q, all, want)
 	}

@@ -27,6 +27,9 @@ type Erased struct {
 	Change
 	DryRun   bool            `json:"dry_run"`
 	Messages []ErasedMessage `json:"messages"`
+	// Unlisted counts the messages of a large ordering key that Messages has no room for. A dry run
+	// counts their rows, and a message may have several.
+	Unlisted int `json:"unlisted,omitempty"`
 	// Left may have content of the message too, but may also belong to other messages.
 	Left []ErasedMessage `json:"left,omitempty"`
 	// Keyless counts the rows that a search by key can't judge; see erasure.Eraser.
@@ -67,16 +70,11 @@ func (o *Operator) PlanErase(ctx context.Context, x EraseOptions) (*Plan[Erased]
 		return nil, err
 	}
 
-	// A trace is one place that has the message. The last trace is erased first, for two reasons.
-	// Erasing the first message of a key lets the next message run. And after an error, the trace
-	// that the person has named must still lead to its copies.
-	traces := slices.Clone(search.chosen)
-	slices.Reverse(traces)
-
+	traces := search.inOrder()
 	pending := slices.DeleteFunc(slices.Clone(traces), func(t erasure.Trace) bool { return t.Pending == "" })
 	if len(pending) > 0 && !x.Force {
 		return nil, Refused("%s not yet applied or sent: %s. Nothing was erased. Wait or repair the cause, or add --force to discard and erase",
-			words.Plural(len(pending), "message is", "messages are"), listPending(pending))
+			words.Plural(len(pending)+search.morePending, "message is", "messages are"), listPending(pending))
 	}
 
 	result := Erased{
@@ -89,6 +87,7 @@ func (o *Operator) PlanErase(ctx context.Context, x EraseOptions) (*Plan[Erased]
 
 	preview := func(ctx context.Context, r *Erased) error {
 		r.DryRun = true
+		r.Unlisted = search.more
 		for _, t := range traces {
 			r.Messages = append(r.Messages, erasedMessage(t, t.Pending != ""))
 		}
@@ -98,10 +97,7 @@ func (o *Operator) PlanErase(ctx context.Context, x EraseOptions) (*Plan[Erased]
 		if len(x.Key) > shortKey && strings.Contains(by.Reason, x.Key) {
 			return Refused("--reason contains the ordering key, and the audit log would keep it: name a ticket instead. Nothing was erased")
 		}
-		if err := x.erase(ctx, search.eraser, traces, r, by); err != nil {
-			return err
-		}
-		if err := search.checkGone(ctx); err != nil {
+		if err := search.eraseAll(ctx, r, by); err != nil {
 			return err
 		}
 		return x.countKeyless(ctx, search.eraser, r)
@@ -113,9 +109,21 @@ func (o *Operator) PlanErase(ctx context.Context, x EraseOptions) (*Plan[Erased]
 		plan.Warnings = []string{"these may have taken effect, and can't be examined afterwards: " + listPending(unclear)}
 	}
 	if len(traces) > 0 {
-		plan.Question = fmt.Sprintf("erase %s for good, %d of them not yet applied or sent", words.Plural(len(traces), "message", "messages"), len(pending))
+		plan.Question = fmt.Sprintf("erase %s for good, %d of them not yet applied or sent",
+			words.Plural(len(traces)+search.more, "message", "messages"), len(pending)+search.morePending)
 	}
 	return plan, nil
+}
+
+// inOrder returns the chosen traces in the order in which they are erased.
+//
+// A trace is one place that has the message. The last trace is erased first, for two reasons.
+// Erasing the first message of a key lets the next message run. And after an error, the trace
+// that the person has named must still lead to its copies.
+func (s *eraseSearch) inOrder() []erasure.Trace {
+	traces := slices.Clone(s.chosen)
+	slices.Reverse(traces)
+	return traces
 }
 
 func listPending(traces []erasure.Trace) string {
@@ -130,19 +138,55 @@ func listPending(traces []erasure.Trace) string {
 	return strings.Join(list, ", ")
 }
 
-func (x EraseOptions) erase(ctx context.Context, e erasure.Eraser, traces []erasure.Trace, r *Erased, by yekbar.Actor) error {
+// eraseAll erases the chosen traces, and then the other parts of a large ordering key.
+func (s *eraseSearch) eraseAll(ctx context.Context, r *Erased, by yekbar.Actor) error {
+	for {
+		if err := s.erase(ctx, r, by); err != nil {
+			return err
+		}
+		if s.more == 0 {
+			return s.checkGone(ctx)
+		}
+
+		// If messages arrive faster than they are erased, checkGone reports that.
+		before := len(s.chosen) + s.more
+		next, err := s.o.searchTraces(ctx, s.EraseOptions)
+		if err != nil {
+			return err
+		}
+		if len(next.chosen)+next.more >= before {
+			return s.checkGone(ctx)
+		}
+		s = next
+	}
+}
+
+func (s *eraseSearch) erase(ctx context.Context, r *Erased, by yekbar.Actor) error {
+	traces := s.inOrder()
+	total := len(r.Messages) + r.Unlisted + len(traces) + s.more
+	isFirstPart := len(r.Messages) == 0
+
 	for _, t := range traces {
-		discarded, err := e.Erase(ctx, t, x.Force, by)
+		discarded, err := s.eraser.Erase(ctx, t, s.Force, by)
 		if errors.Is(err, erasure.ErrPending) {
 			// Somebody has restored the message meanwhile. checkGone reports that.
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("%d of %d messages are erased; run the command again for the others: %w", len(r.Messages), len(traces), err)
+			return fmt.Errorf("%d of %d messages are erased; run the command again for the others: %w", len(r.Messages)+r.Unlisted, total, err)
 		}
 
 		m := erasedMessage(t, discarded)
-		r.Messages = append(r.Messages, m)
+		if isFirstPart {
+			r.Messages = append(r.Messages, m)
+		} else {
+			r.Unlisted++
+		}
+
+		// The warnings must not grow with the messages either.
+		if len(r.Warnings) >= tracePages*s.o.pageSize {
+			continue
+		}
 		if t.Pending != "" && !discarded {
 			r.Warn("%v was applied, sent or discarded just before it was erased", m)
 		} else if discarded && t.Pending == "waiting" {

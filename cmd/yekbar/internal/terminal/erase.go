@@ -22,6 +22,9 @@ func (p *Printer) erased(r operate.Erased, err error) error {
 		}
 		p.Say("%v: %s", m, wouldBe(r.DryRun, done))
 	}
+	if r.Unlisted > 0 {
+		p.Say("%d more of this ordering key: %s", r.Unlisted, wouldBe(r.DryRun, "erased"))
+	}
 	for _, m := range r.Left {
 		p.Say("%v: left; it may be a copy, or another message", m)
 	}
