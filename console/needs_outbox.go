@@ -79,7 +79,7 @@ func (v *visit) waitingOutboxNeeds(p overviewPage, causes []*operate.Cause) []ne
 func (v *visit) outboxCauses(p overviewPage) []*operate.Cause {
 	stats := p.Outbox.Value
 	relaysFailed := p.Relays != nil && slices.ContainsFunc(p.Relays.Points, func(p operate.Point) bool { return p.Failed > 0 })
-	mayRetry := relaysFailed && stats.Waiting+stats.Scheduled > 0
+	mayRetry := relaysFailed && stats.Waiting+stats.Retrying+stats.Scheduled > 0
 	if stats.Dead == 0 && !mayRetry {
 		return nil
 	}

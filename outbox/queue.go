@@ -236,6 +236,7 @@ type Filter struct {
 type Stats struct {
 	Waiting   int64 // rows that are due, including those of held keys
 	Scheduled int64 // rows that are due later
+	Retrying  int64 // those of the Scheduled rows that wait for another attempt after a failure
 	Dead      int64
 	HeldKeys  int64
 	Oldest    time.Duration // age of the oldest row that is due; 0: there is none

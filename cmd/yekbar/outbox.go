@@ -20,7 +20,7 @@ type outboxCommands struct {
 const (
 	outboxListFields = `JSON: messages[]: position, id, source, type, topic, ordering_key, state (waiting, sent, dead), held (it or an earlier message of its ordering key has failed), attempts, errors[], error_stamps[] (at and release of each error, if known), added_at, due_at, sent_at, payload_bytes; next_after if there are more messages.`
 	outboxShowFields = `JSON: the fields of the list, and subject, time, headers[]{name, value}, payload. Values are {text} if they are UTF-8, else {base64}.`
-	outboxEachFields = `JSON: action, by, reason, done[], not_done[]{position, error}; with --dry-run also dry_run and chosen[].`
+	outboxEachFields = `JSON: action, by, reason, done[], not_done[]{position, error}; with --dry-run also dry_run and chosen[]. With --all, not_done[] ends after 5000 messages, and more_not_done counts the others.`
 )
 
 // topicFlags select messages of the outbox.
@@ -34,7 +34,7 @@ type outboxListCommand struct {
 	jsonFlag
 	pageFlags
 	topicFlags
-	State string `placeholder:"STATE" help:"Only messages in this state: waiting, dead, or sent (a relay with --keep leaves sent messages in the table). scheduled selects the waiting messages that yekbar outbox stats counts so."`
+	State string `placeholder:"STATE" help:"Only messages in this state: waiting, dead, or sent (a relay with --keep leaves sent messages in the table). scheduled selects the waiting messages that are due later, which yekbar outbox stats counts as scheduled or retrying."`
 }
 
 // Help returns what --help prints below the summary.
@@ -219,12 +219,12 @@ func (outboxStatsCommand) Help() string {
     waiting       messages to send, also those of a blocked ordering key
     oldest        how long the oldest of them has been waiting
     blocked keys  ordering keys that wait for an earlier message
-    scheduled     messages to send later, including failed ones that wait for
-                  their next attempt
+    retrying      messages that have failed, and wait for their next attempt
+    scheduled     messages that were added to be sent later
     dead          messages that need a person's decision
     relays        relays that run
 
-JSON: waiting, scheduled, dead, held_keys, oldest_seconds, relays; behind_dead, if messages wait behind a dead letter.
+JSON: waiting, retrying, scheduled, dead, held_keys, oldest_seconds, relays; behind_dead, if messages wait behind a dead letter.
 
 Examples:
 

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/destinations"
 	"github.com/yekbar-go/yekbar/outbox"
 )
@@ -295,6 +296,25 @@ func TestOutboxListsScheduledMessages(t *testing.T) {
 	if waiting := s.object(0, "outbox", "list", "--state", "waiting")["messages"].([]any); len(waiting) != 2 {
 		t.Errorf("the waiting messages are %v, want both", waiting)
 	}
+}
+
+func TestOutboxCountsFailedMessagesAsRetrying(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.add(mail("refused", "orders", ""))
+
+	queue := s.store.OutboxQueue()
+	leases, err := queue.Lease(t.Context(), "relay", nil, time.Minute)
+	must.Succeed(t, err)
+	row := s.rows()["refused"]
+	row.Lane = leases.Lanes[outbox.LaneOf(&row.Message)]
+	_, err = queue.Settle(t.Context(), []outbox.Settled{{Row: row, Next: time.Hour, Err: "no such topic"}}, false)
+	must.Succeed(t, err)
+
+	s.want(0, "retrying      1\nscheduled     0", "outbox", "stats")
+	s.want(0, "1 retrying, 0 scheduled", "status")
+	s.want(0, "failed ones that are tried again", "doctor")
+	s.want(0, "no such topic", "outbox", "list", "--state", "scheduled")
 }
 
 func TestOutboxConfirmsAMove(t *testing.T) {

@@ -68,7 +68,7 @@ func (q *outboxQueue) Heads(ctx context.Context, f outbox.Filter) iter.Seq2[*out
 // StatsUpTo implements outbox.SurveyQueue.
 func (q *outboxQueue) StatsUpTo(ctx context.Context, limit int) (outbox.Stats, error) {
 	s, err := q.Stats(ctx)
-	for _, n := range []*int64{&s.Waiting, &s.Scheduled, &s.Dead, &s.HeldKeys} {
+	for _, n := range []*int64{&s.Waiting, &s.Scheduled, &s.Retrying, &s.Dead, &s.HeldKeys} {
 		*n = min(*n, int64(limit))
 	}
 	return s, err

@@ -390,8 +390,8 @@ func outboxScheduled[Tx any](e *env[Tx]) {
 	e.apply("m-3", add(100*time.Hour, letter("later", "k")))
 	e.mail("m-4", letter("now", "k"))
 	e.wantWaiting("past", "now")
-	if s := e.stats(); s.Waiting != 2 || s.Scheduled != 4 {
-		e.Errorf("%+v, want 2 waiting and 4 scheduled", s)
+	if s := e.stats(); s.Waiting != 2 || s.Scheduled != 4 || s.Retrying != 0 {
+		e.Errorf("%+v, want 2 waiting and 4 scheduled, of which none is retrying", s)
 	}
 	past := e.rows()[0].Position
 	e.later(2 * time.Hour)

@@ -215,4 +215,7 @@ func outboxListed[Tx any](e *env[Tx]) {
 	if got, want := list(outbox.Filter{State: outbox.Scheduled}), []string{"d"}; !slices.Equal(got, want) {
 		e.Errorf("Rows with the State Scheduled gave %q, want %q", got, want)
 	}
+	if s := e.stats(); s.Scheduled != 1 || s.Retrying != 1 {
+		e.Errorf("%+v, want 1 scheduled row, which is retrying", s)
+	}
 }

@@ -46,6 +46,8 @@ func (e *examination) outbox() {
 	case oldest > oldMessage:
 		e.add("outbox", Warning, "read the relays' logs and yekbar outbox list: a destination may be down, or an ordering key may wait for an earlier message",
 			"%s, the oldest for %v; ordering keys blocked: %s, relays: %d", backlog, age, words.Count(s.HeldKeys, s.MoreHeldKeys), s.Relays)
+	case s.Retrying > 0:
+		e.ok("outbox", "%s; failed ones that are tried again later: %s, relays: %d", backlog, words.Count(s.Retrying, s.MoreRetrying), s.Relays)
 	default:
 		e.ok("outbox", "%s; scheduled for later: %s, relays: %d", backlog, words.Count(s.Scheduled, s.MoreScheduled), s.Relays)
 	}

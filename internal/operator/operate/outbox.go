@@ -125,7 +125,8 @@ func (o *Operator) OutboxShow(ctx context.Context, position int64) (*OutgoingDet
 // OutboxStats has the numbers of outbox.Stats.
 type OutboxStats struct {
 	Waiting   int64   `json:"waiting"`
-	Scheduled int64   `json:"scheduled"`
+	Retrying  int64   `json:"retrying"`
+	Scheduled int64   `json:"scheduled"` // without the retrying ones
 	Dead      int64   `json:"dead"`
 	HeldKeys  int64   `json:"held_keys"`
 	Oldest    Seconds `json:"oldest_seconds"`
@@ -133,6 +134,7 @@ type OutboxStats struct {
 
 	// These say that there are more than were counted.
 	MoreWaiting   bool `json:"more_waiting,omitempty"`
+	MoreRetrying  bool `json:"more_retrying,omitempty"`
 	MoreScheduled bool `json:"more_scheduled,omitempty"`
 	MoreDead      bool `json:"more_dead,omitempty"`
 	MoreHeldKeys  bool `json:"more_held_keys,omitempty"`
@@ -162,10 +164,16 @@ func CountOutbox(ctx context.Context, q outbox.Queue, limit int64) (OutboxStats,
 		s, err = q.Stats(ctx)
 		limit = math.MaxInt64
 	}
+
+	// The retrying rows are counted among the scheduled ones, so both counts stop together.
+	moreLater := s.Scheduled > limit
 	return OutboxStats{
-		min(s.Waiting, limit), min(s.Scheduled, limit), min(s.Dead, limit), min(s.HeldKeys, limit), Seconds(s.Oldest), s.Relays,
-		s.Waiting > limit, s.Scheduled > limit, s.Dead > limit, s.HeldKeys > limit,
-		Blocked{},
+		Waiting: min(s.Waiting, limit), MoreWaiting: s.Waiting > limit,
+		Retrying: min(s.Retrying, limit), MoreRetrying: moreLater && s.Retrying > 0,
+		Scheduled: min(s.Scheduled-s.Retrying, limit), MoreScheduled: moreLater,
+		Dead: min(s.Dead, limit), MoreDead: s.Dead > limit,
+		HeldKeys: min(s.HeldKeys, limit), MoreHeldKeys: s.HeldKeys > limit,
+		Oldest: Seconds(s.Oldest), Relays: s.Relays,
 	}, err
 }
 

@@ -70,6 +70,9 @@ func (p *Printer) outboxStats(s operate.OutboxStats) {
 		f.add("oldest", words.Duration(time.Duration(s.Oldest)))
 	}
 	f.addf("blocked keys", "%d", s.HeldKeys)
+	if s.Retrying > 0 {
+		f.addf("retrying", "%d", s.Retrying)
+	}
 	f.addf("scheduled", "%d", s.Scheduled)
 	f.addf("dead", "%d", s.Dead)
 	f.addf("relays", "%d", s.Relays)
@@ -91,6 +94,9 @@ func (p *Printer) outboxLine(s operate.OutboxStats) {
 	if oldest := time.Duration(s.Oldest); oldest >= time.Second {
 		waiting += " (the oldest for " + words.Duration(oldest) + ")"
 	}
+	if s.Retrying > 0 {
+		waiting += ", " + words.Count(s.Retrying, s.MoreRetrying) + " retrying"
+	}
 	p.Say("\noutbox: %s, %s scheduled, %s dead, %s %s blocked; %s", waiting, words.Count(s.Scheduled, s.MoreScheduled), words.Count(s.Dead, s.MoreDead),
 		words.Count(s.HeldKeys, s.MoreHeldKeys), words.Form(s.HeldKeys, "ordering key", "ordering keys"), words.Plural(s.Relays, "relay", "relays"))
 	p.outboxAdvice(s)
@@ -102,6 +108,9 @@ func (p *Printer) outboxAdvice(s operate.OutboxStats) {
 	}
 	if s.BehindDead > 0 {
 		p.Say("outbox: %s", behindDead(s.Blocked))
+	}
+	if s.Retrying > 0 {
+		p.next("why do they fail?", operate.Run("outbox list").Set("--state", "scheduled"))
 	}
 	if s.Dead > 0 {
 		p.next("why did they die?", operate.Run("outbox list").Set("--state", "dead"))

@@ -29,7 +29,8 @@ func (q Queue) Stats(ctx context.Context) (s outbox.Stats, err error) {
 	}
 	var waiting, held, now query.Instant
 	var heldRows int64
-	err = q.db.Read(ctx, query.Into(&s.Waiting, &heldRows, &s.Scheduled, &s.Dead, &s.HeldKeys, &s.Relays, &waiting, &held, &now), "SELECT "+count("waiting")+", "+count("held")+", "+count("scheduled")+", "+count("dead")+
+	err = q.db.Read(ctx, query.Into(&s.Waiting, &heldRows, &s.Scheduled, &s.Retrying, &s.Dead, &s.HeldKeys, &s.Relays, &waiting, &held, &now), "SELECT "+count("waiting")+", "+count("held")+", "+count("scheduled")+
+		", (SELECT COUNT(*) FROM "+table+" WHERE state = 'scheduled' AND attempts > 0), "+count("dead")+
 		", (SELECT COUNT(*) FROM "+q.sql.Table(schema.OutboxKeys)+"), (SELECT COUNT(*) FROM "+q.sql.Table(schema.OutboxRelays)+" WHERE seen_until > "+d.Now()+")"+
 		", "+first("waiting")+", "+first("held")+", "+d.Micros(d.Clock()))
 	if err != nil {
@@ -65,6 +66,7 @@ func (q Queue) StatsUpTo(ctx context.Context, limit int) (s outbox.Stats, err er
 	}
 	// Each order is that of the state's index.
 	waitingRows, heldRows := inState("waiting", "`waiting`")+" ORDER BY m.position", inState("held", "`waiting`")
+	scheduledRows := inState("scheduled", "`scheduled`") + " ORDER BY m.due_at"
 	firstHeld := heldRows + " ORDER BY m.position"
 	if d.Kind != schema.MariaDB && s.HeldKeys < int64(min(limit, manyKeys)) {
 		// For "=", PostgreSQL may walk through the primary key. Only the index of keys has this order.
@@ -77,9 +79,10 @@ func (q Queue) StatsUpTo(ctx context.Context, limit int) (s outbox.Stats, err er
 	}
 	var waiting, held, now query.Instant
 	var heldCount int64
-	err = q.db.Read(ctx, query.Into(&s.Waiting, &s.Scheduled, &s.Dead, &heldCount, &s.Relays, &waiting, &held, &now), query.Clauses(
+	err = q.db.Read(ctx, query.Into(&s.Waiting, &s.Scheduled, &s.Retrying, &s.Dead, &heldCount, &s.Relays, &waiting, &held, &now), query.Clauses(
 		"SELECT "+count(waitingRows)+",",
-		"  "+count(inState("scheduled", "`scheduled`")+" ORDER BY m.due_at")+",",
+		"  "+count(scheduledRows)+",",
+		"  (SELECT COUNT(*) FROM (SELECT m.attempts FROM "+scheduledRows+" "+d.FirstInIndex(limit)+") some_rows WHERE attempts > 0),",
 		"  "+count(inState("dead", "`waiting`")+" ORDER BY m.position")+",",
 		"  "+count(heldRows)+",",
 		"  (SELECT COUNT(*) FROM "+q.sql.Table(schema.OutboxRelays)+" WHERE seen_until > "+d.Now()+"),",
