@@ -116,6 +116,7 @@ var reasonTexts = map[string]string{
 	yekbar.ReasonReplayed:    tr("A person has replayed it"),
 	yekbar.ReasonPlanned:     tr("A transaction has planned this call"),
 	yekbar.ReasonNearLimit:   tr("The broker would soon have given it up"),
+	yekbar.ReasonMadeWay:     tr("It held up the acknowledgements of later messages"),
 	yekbar.ReasonSlowTenant:  tr("It waits because other messages of its tenant hang"),
 	yekbar.ReasonAttempts:    tr("It failed as often as the worker allows"),
 	yekbar.ReasonPermanent:   tr("The handler said that a retry doesn’t help"),

@@ -19,7 +19,7 @@ func (a *attempt) enter() (ok bool) {
 	}
 
 	var waitEnd <-chan struct{}
-	if first := a.jobs[0]; len(a.jobs) == 1 || first.kept.Load() {
+	if first := a.jobs[0]; len(a.jobs) == 1 || first.kept.Load() || first.inWindow {
 		waitEnd = first.waitEnd()
 	}
 
@@ -43,7 +43,7 @@ func (a *attempt) enter() (ok bool) {
 	return false
 }
 
-// onlyParks reports whether the attempt stores a job whose sender gives up. That can't wait for
+// onlyParks reports whether the attempt stores overdue jobs. That can't wait for
 // anything, not even in a self-pause.
 func (a *attempt) onlyParks() bool { return a.nearLimit && a.w.parksOverdue() }
 
@@ -159,6 +159,12 @@ func (a *attempt) check(j *job) (result jobResult, decided bool) {
 	mustGiveWay := w.parksOverdue() && w.queue.isHalting()
 	if w.operatorPause.IsPaused() || mustGiveWay {
 		return backToQueue, true
+	}
+	if result, decided := w.endDueStandIn(ctx, j); decided {
+		return result, true
+	}
+	if result, decided := w.awaitHeldKey(j); decided {
+		return result, true
 	}
 	if result, decided := w.parkBehindKey(ctx, j); decided {
 		return result, true

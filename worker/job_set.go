@@ -15,16 +15,22 @@ import (
 type jobSet struct {
 	freed  chan struct{} // gets a value when there may be room for more deliveries
 	filled chan struct{} // gets a value when the set is no longer empty
+	grown  chan struct{} // gets a value when a job is added
 
 	mu    sync.Mutex
-	jobs  map[*job]int // each job with its number in the order of arrival
-	added int          // how many jobs were ever added
-	bytes int          // the size of all jobs together
+	jobs  map[*job]struct{}
+	added int // how many jobs were ever added
+	bytes int // the size of all jobs together
 	idle  idleTime
 }
 
 func newJobSet() *jobSet {
-	return &jobSet{freed: make(chan struct{}, 1), filled: make(chan struct{}, 1), jobs: map[*job]int{}}
+	return &jobSet{
+		freed:  make(chan struct{}, 1),
+		filled: make(chan struct{}, 1),
+		grown:  make(chan struct{}, 1),
+		jobs:   map[*job]struct{}{},
+	}
 }
 
 func (s *jobSet) add(j *job) {
@@ -38,7 +44,20 @@ func (s *jobSet) add(j *job) {
 
 	s.added++
 	s.bytes += j.size
-	s.jobs[j] = s.added
+	j.number = s.added
+	s.jobs[j] = struct{}{}
+	channel.Signal(s.grown)
+}
+
+// replace gives the place of a job to another job of the same delivery.
+func (s *jobSet) replace(j, successor *job) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	delete(s.jobs, j)
+	s.bytes += successor.size - j.size
+	successor.number = j.number
+	s.jobs[successor] = struct{}{}
 }
 
 func (s *jobSet) remove(j *job) {
@@ -71,7 +90,56 @@ func (s *jobSet) size() (n, bytes int) {
 func (s *jobSet) all() []*job {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.SortedFunc(maps.Keys(s.jobs), func(a, b *job) int { return s.jobs[a] - s.jobs[b] })
+	return slices.SortedFunc(maps.Keys(s.jobs), byArrival)
+}
+
+func byArrival(a, b *job) int { return a.number - b.number }
+
+// behind returns how many deliveries have arrived after a job, whether they are settled or not.
+func (s *jobSet) behind(j *job) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.added - j.number
+}
+
+// mostBehind is behind for the oldest job.
+func (s *jobSet) mostBehind() (most int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for j := range s.jobs {
+		most = max(most, s.added-j.number)
+	}
+	return most
+}
+
+// notOverdue returns the jobs that can still become overdue, and have at least so many deliveries
+// behind them. The oldest comes first.
+func (s *jobSet) notOverdue(behind int) (jobs []*job) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	for j := range s.jobs {
+		if s.added-j.number >= behind && j.mayBeOverdue() && !j.isOverdue() {
+			jobs = append(jobs, j)
+		}
+	}
+	slices.SortFunc(jobs, byArrival)
+	return jobs
+}
+
+// overtaken returns the jobs behind which at least n deliveries are settled, the oldest first.
+func (s *jobSet) overtaken(n int) []*job {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	jobs := slices.SortedFunc(maps.Keys(s.jobs), byArrival)
+	for i, j := range jobs {
+		unsettledBehind := len(jobs) - 1 - i
+		if s.added-j.number-unsettledBehind < n {
+			return jobs[:i]
+		}
+	}
+	return jobs
 }
 
 // mostlyIdle reports whether the set was empty for most of the last period. A call ends the

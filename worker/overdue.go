@@ -37,15 +37,21 @@ const (
 // stuck handler can keep that lock for long, and each try occupies a connection.
 var lockedBackoff = yekbar.Backoff{Min: inFlightPause, Max: 30 * time.Second}
 
-// parksOverdue reports whether the worker parks the messages whose sender would give them up.
-func (w *Worker) parksOverdue() bool { return w.caps.SenderGivesUp && w.mayGiveWay() }
+// keepsMessages reports whether the worker parks the messages whose sender would give them up.
+func (w *Worker) keepsMessages() bool { return w.caps.SenderGivesUp && w.mayGiveWay() }
+
+// parksOverdue reports whether jobs can become overdue, here or in overdue_acks.go.
+func (w *Worker) parksOverdue() bool { return w.keepsMessages() || w.guardsAcks() }
+
+// sourceCannotWait reports whether messages would be lost if the worker left them with the source.
+func (w *Worker) sourceCannotWait() bool { return w.keepsMessages() || w.guardsWindow() }
 
 // servesRequests reports whether each such message must also be answered within a fixed time.
-func (w *Worker) servesRequests() bool { return w.parksOverdue() && w.caps.Lease > 0 }
+func (w *Worker) servesRequests() bool { return w.keepsMessages() && w.caps.Lease > 0 }
 
 // takesAllMessages reports whether the worker receives messages that it can't start soon.
 func (w *Worker) takesAllMessages() bool {
-	return w.parksOverdue() && !w.operatorPause.StopsReceiving()
+	return w.sourceCannotWait() && !w.operatorPause.StopsReceiving()
 }
 
 // watchRefusals makes Health report the senders that the source turns away, until ctx ends.
@@ -71,7 +77,7 @@ func (w *Worker) spareTime() time.Duration { return (w.caps.Lease - w.consumer.T
 // mayWait reports whether a job would still be in time after waiting for delay in the worker.
 func (w *Worker) mayWait(j *job, delay time.Duration) bool {
 	if !j.kept.Load() {
-		return true
+		return !j.isOverdue()
 	}
 
 	senderIsGone := channel.IsClosed(j.leaseLost)
@@ -130,7 +136,7 @@ func (q *queue) makeOverdue(j *job) []*job {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 
-	if !j.kept.Load() || j.isOverdue() {
+	if !j.mayBeOverdue() || j.isOverdue() {
 		return nil
 	}
 
@@ -144,21 +150,23 @@ func (q *queue) makeOverdue(j *job) []*job {
 	return q.storeFirst(jobs)
 }
 
-// markOverdue ends the wait of those jobs whose sender gives up. It needs the queue's lock.
+// markOverdue ends the wait of those jobs that can be overdue. It needs the queue's lock.
 func markOverdue(jobs []*job) {
 	for _, j := range jobs {
-		if j.kept.Load() && !j.isOverdue() {
+		if j.mayBeOverdue() && !j.isOverdue() {
 			close(j.overdue)
 		}
 	}
 }
 
-// isOverdue reports whether the job must be parked at once, because its sender gives up.
-func (j *job) isOverdue() bool { return j.kept.Load() && channel.IsClosed(j.overdue) }
+func (j *job) mayBeOverdue() bool { return j.kept.Load() || j.holdsAcks.Load() }
+
+// isOverdue reports whether the job must be parked at once.
+func (j *job) isOverdue() bool { return j.mayBeOverdue() && channel.IsClosed(j.overdue) }
 
 // waitEnd returns a channel that is closed when the job must stop waiting for a handler.
 func (j *job) waitEnd() <-chan struct{} {
-	if j.kept.Load() {
+	if j.kept.Load() || (j.inWindow && j.holdsAcks.Load()) {
 		return j.overdue
 	}
 	return j.leaseEnd()

@@ -18,7 +18,7 @@ import (
 
 const (
 	// mostTogether and mostBytesTogether limit the jobs of one transaction.
-	mostTogether      = 256
+	mostTogether      = 512
 	mostBytesTogether = 2 << 20
 
 	// togetherWait is how long that transaction waits for a copy in flight.
@@ -53,6 +53,13 @@ func (a *attempt) parkTogether() (callConsumer bool) {
 	case request.IsOutage(err) && !errors.Is(err, yekbar.ErrInFlight):
 		a.decide(first, jobResult{outage: err})
 		return false
+	case errors.Is(err, yekbar.ErrInFlight) && w.usesStandIns() && slices.ContainsFunc(wanted, lacksStandIn):
+		// The error doesn't say whose claim is locked, and the window would fill during a search.
+		for _, j := range wanted {
+			j.useStandIn(nil)
+		}
+		w.queue.hurry()
+		return false
 	case err != nil:
 		// The error is reported if it comes again, when its job is stored alone.
 		a.parkingFailed = true
@@ -63,7 +70,7 @@ func (a *attempt) parkTogether() (callConsumer bool) {
 	for _, j := range jobs {
 		claim := claims[j]
 		switch {
-		case claim.Fresh:
+		case claim.Fresh, j.standIn != nil && claim.State != "":
 			a.decide(j, stored)
 		case messageids.IsIgnored(claim.Result):
 			j.storedAlone = true // only the consumer knows whether it replaces that claim
@@ -74,6 +81,8 @@ func (a *attempt) parkTogether() (callConsumer bool) {
 	return len(a.tried) > 0
 }
 
+func lacksStandIn(j *job) bool { return j.standIn == nil }
+
 // chooseToPark returns the jobs that this attempt can deal with. wanted has those of them that the
 // consumer doesn't ignore.
 func (a *attempt) chooseToPark() (jobs, wanted []*job) {
@@ -83,12 +92,25 @@ func (a *attempt) chooseToPark() (jobs, wanted []*job) {
 	for _, j := range a.jobs {
 		// A job must not be parked before an earlier job of its key, or before its own copy.
 		mustWait := (j.previous != nil && !chosen[j.previous]) || ids[j.id()]
-		if mustWait {
+		if mustWait || j.lost() {
 			continue
 		}
-		if j.id() == "" || a.w.mayBeTooOld(j) {
+
+		// An overdue job without an ID becomes a dead letter. It needn't, if the broker can wait.
+		if j.id() == "" && !a.w.sourceCannotWait() {
+			j.becomeOrdinary()
+			continue
+		}
+
+		// A job gets a stand-in only after its age was checked.
+		if j.id() == "" || (j.standIn == nil && a.w.mayBeTooOld(j)) {
 			j.storedAlone = true
 			continue
+		}
+
+		// A claim that was locked just now would probably make the whole batch fail.
+		if j.timesAwaited > 0 && a.w.usesStandIns() {
+			j.useStandIn(nil)
 		}
 
 		chosen[j] = true
@@ -106,7 +128,10 @@ func (a *attempt) parkAll(jobs []*job) (map[*job]yekbar.Claimed, error) {
 	w := a.w
 	messages := make([]*yekbar.HeldMessage, len(jobs))
 	for i, j := range jobs {
-		messages[i] = w.parkedMessage(j, yekbar.ReasonNearLimit, 0)
+		messages[i] = w.parkedMessage(j, w.reasonToPark(j), 0)
+		if j.standIn != nil {
+			j.standIn.disguise(messages[i])
+		}
 	}
 
 	ctx, cancel := request.Detached(a.ctx)
@@ -120,7 +145,11 @@ func (a *attempt) parkAll(jobs []*job) (map[*job]yekbar.Claimed, error) {
 	claims := map[*job]yekbar.Claimed{}
 	for i, j := range jobs {
 		claims[j] = answers[i]
-		if !answers[i].Fresh {
+
+		// The claim of a stand-in is the job's own, even if the answer to its write was lost.
+		if j.standIn != nil {
+			w.standIns.add(j.standIn)
+		} else if !answers[i].Fresh {
 			continue
 		}
 
@@ -132,6 +161,18 @@ func (a *attempt) parkAll(jobs []*job) (map[*job]yekbar.Claimed, error) {
 		w.noteParked(j)
 	}
 	return claims, nil
+}
+
+// reasonToPark returns the reason with which a job near the limit, or an overdue job, is parked.
+func (w *Worker) reasonToPark(j *job) string {
+	switch {
+	case j.isOverdue() && !j.fewDeliveriesLeft && w.keyIsHeld(j):
+		return yekbar.ReasonBehindKey
+	case j.ackedInOrder:
+		return yekbar.ReasonMadeWay
+	default:
+		return yekbar.ReasonNearLimit
+	}
 }
 
 // parksTogether reports whether the job may be parked in a batch.
@@ -160,6 +201,7 @@ func (q *queue) takeTogether() batch {
 	}
 
 	q.gathering = true
+	q.hurried = false
 	return b
 }
 
@@ -176,13 +218,25 @@ func (q *queue) finishTogether(b batch, cameBack int) {
 	}
 
 	pause := min(gatherFactor*time.Since(b.takenAt), longestGathering)
-	if b.full || b.parkingFailed {
+	if b.full || b.parkingFailed || q.hurried {
 		pause = 0
 	}
-	time.AfterFunc(pause, func() {
+	q.gatherTimer = time.AfterFunc(pause, func() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		q.gathering = false
 		q.nearLimitChanged.Broadcast()
 	})
+}
+
+// hurry lets the next batch of overdue jobs begin without a pause.
+func (q *queue) hurry() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+
+	q.hurried = true
+	if q.gatherTimer != nil && q.gatherTimer.Stop() {
+		q.gathering = false
+		q.nearLimitChanged.Broadcast()
+	}
 }

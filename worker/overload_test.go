@@ -57,6 +57,10 @@ func (s distantStore) ParkAll(ctx context.Context, hs []*yekbar.HeldMessage, wai
 	return claimed, err
 }
 
+func (s distantStore) EndStandIn(ctx context.Context, standInID string, own yekbar.Claim, conflict func(yekbar.Claimed) error) error {
+	return s.withTrips(ctx, 8, func() error { return s.Store.EndStandIn(ctx, standInID, own, conflict) })
+}
+
 func (s distantStore) TakeDue(ctx context.Context, consumer string, limit int, lease time.Duration) (due []*yekbar.HeldMessage, err error) {
 	err = s.withTrips(ctx, 1, func() error {
 		due, err = s.Store.TakeDue(ctx, consumer, limit, lease)

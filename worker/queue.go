@@ -49,9 +49,11 @@ type queue struct {
 	delayCountedAt   time.Time     // when countDelay last updated delayedFor
 
 	// The state of overdue_together.go.
-	overdue      []*job // jobs that must be stored at once, and may share a transaction
-	togetherSize int    // the most jobs of the next such batch
-	gathering    bool   // such a batch runs, or the pause after it does
+	overdue      []*job      // jobs that must be stored at once, and may share a transaction
+	togetherSize int         // the most jobs of the next such batch
+	gathering    bool        // such a batch runs, or the pause after it does
+	gatherTimer  *time.Timer // ends that pause
+	hurried      bool        // the next such batch can't wait for the pause
 }
 
 // A batch has the jobs that one goroutine tries together. Often it is a single job. The jobs of
@@ -62,6 +64,8 @@ type batch struct {
 	alone     bool // no other batch runs in this worker
 	nearLimit bool // the batch is only stored, and calls no handler
 	halts     bool // no handler begins until it is finished
+
+	replaced bool // other jobs have taken the places of these; see stand_in.go
 
 	// Only for overdue jobs; see overdue_together.go.
 	together      bool // they are parked in one transaction
@@ -213,6 +217,9 @@ func (q *queue) finish(b batch) (out []*job) {
 	// Only the first job of each line is passed to move, which goes on with its followers.
 	overdueBefore := len(q.overdue)
 	for _, j := range b.jobs {
+		if b.replaced {
+			break
+		}
 		if j.previous == nil {
 			out = q.move(j, out)
 		} else {

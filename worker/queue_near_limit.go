@@ -42,7 +42,9 @@ func (q *queue) addNearLimit(j *job) {
 func (q *queue) storeFirst(inFront []*job) []*job {
 	// The jobs of a lost line stay lost, because the broker has begun the key anew.
 	for _, j := range inFront {
-		j.nearLimit.Store(!j.lineWasLost)
+		// A job that can't be parked may as well go on holding up acknowledgements.
+		isOrdinary := j.ackedInOrder && !j.holdsAcks.Load()
+		j.nearLimit.Store(!j.lineWasLost && !isOrdinary)
 	}
 
 	// The first job must no longer wait for a handler. If it is in neither list, it runs, waits

@@ -38,7 +38,9 @@ func databaseOutage(e *env) {
 	w.until("Health reports the outage", func(worker.Stats) bool { return w.worker.Health() != nil })
 	w.keepRunning(max(e.caps.Lease*5/2, time.Second))
 	// If the sender gives up, the worker keeps all messages until it can store them.
-	if s := w.worker.Stats(); (s.Held > prefetch && !e.caps.SenderGivesUp) || s.Acked > 1 {
+	// It also takes all messages of a window.
+	_, hasWindow := yekbar.Find[broker.Windowed](e.sources[0])
+	if s := w.worker.Stats(); (s.Held > prefetch && !e.caps.SenderGivesUp && !hasWindow) || s.Acked > 1 {
 		e.fail("during an outage of the database the worker has %d messages and has acknowledged %d; want at most %d, and 1 from before", s.Held, s.Acked, prefetch)
 	}
 	db.down.Store(false)

@@ -59,6 +59,13 @@ func (d *database) ParkAll(ctx context.Context, messages []*yekbar.HeldMessage, 
 	return d.Store.ParkAll(ctx, messages, wait)
 }
 
+func (d *database) EndStandIn(ctx context.Context, standInID string, own yekbar.Claim, conflict func(yekbar.Claimed) error) error {
+	if err := d.reach(); err != nil {
+		return err
+	}
+	return d.Store.EndStandIn(ctx, standInID, own, conflict)
+}
+
 func (d *database) TakeDue(ctx context.Context, consumer string, limit int, lease time.Duration) ([]*yekbar.HeldMessage, error) {
 	if err := d.reach(); err != nil {
 		return nil, err

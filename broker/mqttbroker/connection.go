@@ -16,6 +16,8 @@ type sourceConnection struct {
 	lost           bool
 	packetIDs      map[uint16]bool   // packet identifiers that the server has used
 	unacknowledged []*receivedPacket // the packets that lack their PUBACK, in the order in which they arrived
+
+	mostUnacknowledged int // the greatest length of that list
 }
 
 // A receivedPacket is a PUBLISH packet from the server. After a Nack, the next delivery has the

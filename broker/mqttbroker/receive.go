@@ -40,6 +40,7 @@ func (s *Source) onPublish(received paho.PublishReceived) (handled bool, err err
 	default:
 		conn.packetIDs[packet.PacketID] = true
 		conn.unacknowledged = append(conn.unacknowledged, packet)
+		conn.mostUnacknowledged = max(conn.mostUnacknowledged, len(conn.unacknowledged))
 	}
 	s.warnOfStray(received.Packet)
 

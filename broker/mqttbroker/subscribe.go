@@ -25,6 +25,7 @@ func (s *Source) onConnected(client *autopaho.ConnectionManager, ack *paho.Conna
 	s.connectError = nil
 	s.disconnected = false
 	s.connectedAt = time.Now()
+	s.noteServerMaximum(ack.Properties)
 	if s.closed {
 		return
 	}

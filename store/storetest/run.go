@@ -37,7 +37,7 @@ type check[Tx any] struct {
 func checks[Tx any]() []check[Tx] {
 	return slices.Concat(
 		claimChecks[Tx](), raceChecks[Tx](), entityChecks[Tx](), handlerChecks[Tx](), batchChecks[Tx](), failureChecks[Tx](), blameChecks[Tx](), contextChecks[Tx](),
-		boundaryChecks[Tx](), bindChecks[Tx](), holdChecks[Tx](), parkAllChecks[Tx](), versionChecks[Tx](), ignoredChecks[Tx](), envelopeChecks[Tx](), heldChecks[Tx](), dueChecks[Tx](), attemptChecks[Tx](), scheduleChecks[Tx](),
+		boundaryChecks[Tx](), bindChecks[Tx](), holdChecks[Tx](), parkAllChecks[Tx](), standInChecks[Tx](), versionChecks[Tx](), ignoredChecks[Tx](), envelopeChecks[Tx](), heldChecks[Tx](), dueChecks[Tx](), attemptChecks[Tx](), scheduleChecks[Tx](),
 		outboxChecks[Tx](), outboxQueueChecks[Tx](), effectChecks[Tx](), effectCallChecks[Tx](), effectOperatorChecks[Tx](),
 		operatorChecks[Tx](), byHandChecks[Tx](), surveyChecks[Tx](), auditChecks[Tx](), eraseChecks[Tx](), replayChecks[Tx](), bulkChecks[Tx](), retentionChecks[Tx](), registryChecks[Tx](), minuteChecks[Tx](), rateChecks[Tx](), featureChecks[Tx](), statementChecks[Tx](), schemaChecks[Tx](), mapChecks[Tx](), trailChecks[Tx](),
 	)

@@ -12,6 +12,10 @@ func (r *right) ParkAll(ctx context.Context, messages []*yekbar.HeldMessage, wai
 	return r.mem.Load().ParkAll(ctx, messages, wait)
 }
 
+func (r *right) EndStandIn(ctx context.Context, standInID string, own yekbar.Claim, conflict func(yekbar.Claimed) error) error {
+	return r.mem.Load().EndStandIn(ctx, standInID, own, conflict)
+}
+
 // A wrongParking is the right store with another ParkAll.
 type wrongParking struct {
 	*right
@@ -53,7 +57,16 @@ func parkTheOthersAnyway(r *right, ctx context.Context, messages []*yekbar.HeldM
 	return claimed, err
 }
 
+// A forgetfulStore reports that it has ended a stand-in, and does nothing.
+type forgetfulStore struct{ *right }
+
+func (forgetfulStore) EndStandIn(context.Context, string, yekbar.Claim, func(yekbar.Claimed) error) error {
+	return nil
+}
+
 var parkAllTwins = []twin{
+	{"never ends a stand-in", []string{"a stand-in becomes its message, if that has no claim", "a stand-in is deleted, if its message has a claim", "a stand-in stays while its message is in flight"},
+		func(r *right, _ *instance) yekbar.Store[tx] { return forgetfulStore{r} }},
 	{"parks many messages backwards", []string{"ParkAll parks the messages without a claim, and leaves the others", "ParkAll keeps the order of a key"},
 		wrongParking{park: parkBackwards}.twist},
 	{"parks many messages without their payloads", []string{"ParkAll stores any content"},

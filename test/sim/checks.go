@@ -146,6 +146,9 @@ func (p *process) checkHeld(it *item, h *yekbar.HeldMessage) {
 		p.violate("correction", "%s was stored with the payload that a person had replaced", it.name)
 	}
 	if it.held = true; h.State == yekbar.StateParked {
+		if isStandIn(h) { // it is only a copy, which changes nothing about a dead letter
+			return
+		}
 		if it.deadAs != "" && it.deadAs != yekbar.ReasonAttempts && it.deadAs != yekbar.ReasonPermanent && !it.is("e") && it.done == 0 {
 			p.violate("revived", "%s was parked again, although it was dead as %s", it.name, it.deadAs)
 		}

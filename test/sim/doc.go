@@ -46,6 +46,7 @@
 //	warnings.go   the causes of warnings
 //	limit.go      a broker that gives a message up after some deliveries
 //	pin.go        a process that goes on with messages that another one has got
+//	window.go     a broker with a window of unacknowledged messages
 //	push.go       a client that passes its messages to package push
 //	webhooks.go   a sender that never repeats an event
 //	flood.go      more of these events than the handlers can apply

@@ -45,7 +45,7 @@ func (w *world) erase() {
 		if len(rows) > 0 && w.random.IntN(3) == 0 { // a relay may be sending it; its key must go on in order
 			r := pick(w.random, rows...)
 			it, t = w.items[string(r.Message.Payload)], erasure.Trace{Place: erasure.InOutbox, Position: r.Position, ID: r.Message.ID, Key: r.Message.OrderingKey}
-		} else if held := slices.DeleteFunc(db.held(), w.isShadow); len(held) > 0 && w.random.IntN(3) > 0 {
+		} else if held := w.heldForPeople(db); len(held) > 0 && w.random.IntN(3) > 0 {
 			h := pick(w.random, held...)
 			it, t = w.itemOf(h), erasure.Trace{Place: erasure.InConsumer, Consumer: h.Consumer, MessageID: h.MessageID}
 		} else if len(w.items) > 0 {

@@ -25,6 +25,7 @@ var occasions = map[string]uint64{
 	"a last attempt fails":                        200,
 	"a self-pause defers the last attempt":        5000,
 	"a former owner keeps its messages":           200,
+	"a stand-in is ended":                         1000,
 	"a function hangs":                            200,
 	"an ignored claim is replaced":                200,
 	"a webhook is kept after a 503":               200,

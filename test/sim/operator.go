@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -72,7 +71,7 @@ func (w *world) decide(dead bool) string {
 func (w *world) lookAtHeld(db *Database) (changes []change) {
 	var stops []change
 	batch := fmt.Sprint(w.random.Int64())
-	for _, h := range slices.DeleteFunc(db.held(), w.isShadow) {
+	for _, h := range w.heldForPeople(db) {
 		it, consumer, id := w.itemOf(h), h.Consumer, h.MessageID
 		c := change{action: w.decide(h.State == yekbar.StateDead), it: it, version: h.Version}
 		if h.State == yekbar.StateDead {

@@ -160,7 +160,7 @@ func (w *world) newProcess(slot int, name string, r release) *process {
 		}
 		wc.TakesOver = r.takesOver
 		p.orders = p.subscribe(w.orders)
-		p.app.Consume(r.name[consumerRole], service.OpenSource(p.ctx, p.app, opener[broker.Source](p, brokerDown), p.maybePushed(p.orders)), p.ordersHandler(), p.consumerConfig(yc), wc)
+		p.app.Consume(r.name[consumerRole], service.OpenSource(p.ctx, p.app, opener[broker.Source](p, brokerDown), p.ordersSource()), p.ordersHandler(), p.consumerConfig(yc), wc)
 	}
 	if w.on["effects"] {
 		wc := wc

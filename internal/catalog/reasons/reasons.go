@@ -28,6 +28,7 @@ var table = []Reason{
 	{Name: "replayed", Parked: true, Text: "a person has replayed it"},
 	{Name: "planned", Parked: true, Text: "a transaction planned this call to another system"},
 	{Name: "near-limit", Parked: true, Text: "the broker would soon have given it up"},
+	{Name: "made-way", Parked: true, Text: "it held up the acknowledgements of later messages"},
 	{Name: "slow-tenant", Parked: true, Text: "it waits because other messages of its tenant hang"},
 
 	{Name: "attempts", MayExpire: true, Text: "it failed as often as the worker allows"},

@@ -133,6 +133,13 @@ type borrowingSource struct {
 
 func (b *borrowingSource) Capabilities() broker.Capabilities { return b.caps }
 
+func (b *borrowingSource) Window() int {
+	if client := b.shared.current(); client != nil {
+		return client.Window()
+	}
+	return 1
+}
+
 func (b *borrowingSource) Receive(ctx context.Context, limit int) ([]broker.Delivery, error) {
 	b.receiving.Lock()
 	defer b.receiving.Unlock()
