@@ -20,15 +20,19 @@ const lasts = 10 * time.Second
 // An Estimate says how long callers wait. The zero value keeps the order of the line. The line's
 // lock must guard it.
 type Estimate struct {
-	waited time.Duration
-	until  time.Time
+	shortest, longest time.Duration // of the callers that have given up
+	until             time.Time
 }
 
 // GaveUp notes that a caller has given up while it was served.
 func (e *Estimate) GaveUp(arrivedAt time.Time) {
 	now := time.Now()
-	e.waited = now.Sub(arrivedAt)
-	e.until = now.Add(lasts)
+	waited := now.Sub(arrivedAt)
+	if !now.Before(e.until) {
+		*e = Estimate{shortest: waited, until: now.Add(lasts)}
+	}
+	e.shortest = min(e.shortest, waited)
+	e.longest = max(e.longest, waited)
 }
 
 // Next returns the index of the caller to serve. The line has n callers, at least one, and begins
@@ -40,10 +44,10 @@ func (e *Estimate) Next(n int, arrivedAt func(i int) time.Time) int {
 	}
 
 	// A caller that has clearly outlasted the estimate is more patient than the others.
-	if now.Sub(arrivedAt(0)) > e.waited+e.waited/4 {
+	if now.Sub(arrivedAt(0)) > e.longest+e.longest/4 {
 		return 0
 	}
 
 	// The oldest caller with most of its time left is next. If there is none, the newest one is.
-	return sort.Search(n-1, func(i int) bool { return now.Sub(arrivedAt(i)) <= e.waited/4 })
+	return sort.Search(n-1, func(i int) bool { return now.Sub(arrivedAt(i)) <= e.shortest/4 })
 }

@@ -32,3 +32,17 @@ func TestWhoIsNext(t *testing.T) {
 		})
 	}
 }
+
+func TestCallersDiffer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var e patience.Estimate
+		for _, waited := range []time.Duration{4 * time.Second, time.Second, 2 * time.Second} {
+			e.GaveUp(time.Now().Add(-waited))
+		}
+
+		waited := []time.Duration{3900 * time.Millisecond, 400 * time.Millisecond, 200 * time.Millisecond, 0}
+		if got := e.Next(len(waited), func(i int) time.Time { return time.Now().Add(-waited[i]) }); got != 2 {
+			t.Errorf("caller %d is next, want the oldest that is safe with each patience", got)
+		}
+	})
+}
