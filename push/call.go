@@ -25,8 +25,13 @@ var (
 	errEmpty     = errors.New("yekbar/push: an Item is empty: set Message, or Err and Raw")
 )
 
-// mostWaiting limits the calls in the queue, for callers that nothing else slows down.
-const mostWaiting = 10_000
+// mostWaiting limits the calls in the queue. With its HTTP connection, a call takes about 40 KiB.
+const mostWaiting = 2000
+
+// limitsQueue reports whether mostWaiting applies, because nothing else keeps calls from piling up.
+// A Loop receives at its own pace, and QueueWait ends the wait. With MaxAttempts, the worker parks
+// what can't wait, and a refusal would use up a delivery.
+func (c Config) limitsQueue() bool { return c.Loop == nil && c.QueueWait == 0 && c.MaxAttempts == 0 }
 
 func cancelled(ctx context.Context) error { return fmt.Errorf("%w: %w", ErrAgain, ctx.Err()) }
 
@@ -38,8 +43,8 @@ func cancelled(ctx context.Context) error { return fmt.Errorf("%w: %w", ErrAgain
 // ends, the handler is cancelled, which counts as no attempt. So give it more time than
 // yekbar.Config.Timeout. The handler doesn't get the values of ctx.
 //
-// While 10,000 calls wait, further ones fail at once. With Config.MaxAttempts they don't:
-// the worker then parks a message that can't wait.
+// While 2,000 calls wait, further ones fail at once, unless Config has Loop, QueueWait or
+// MaxAttempts. With MaxAttempts, the worker parks a message that can't wait.
 func (s *Source) Handle(ctx context.Context, it Item) error { return s.HandleAll(ctx, it)[0] }
 
 // HandleAll is Handle for several messages, and returns a result for each. They may run at the
@@ -131,8 +136,7 @@ func (s *Source) enqueue(ctx context.Context, items []Item) (*call, error) {
 		return nil, cancelled(ctx)
 	}
 
-	// A refusal would use up one delivery of a broker with a limit. Its worker parks what can't wait.
-	if len(s.queue) >= mostWaiting && s.config.MaxAttempts == 0 {
+	if len(s.queue) >= mostWaiting && s.config.limitsQueue() {
 		return nil, errFull
 	}
 

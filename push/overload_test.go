@@ -107,12 +107,19 @@ func TestOrderAfterACallerHasGivenUp(t *testing.T) {
 }
 
 func TestWaitingCallsHaveALimit(t *testing.T) {
-	// A refusal would use up a delivery of a broker with a limit.
-	for maxAttempts, want := range map[int]int64{0: 3, 5: 0} {
+	for name, test := range map[string]struct {
+		config  push.Config
+		refused int64
+	}{
+		"default":     {push.Config{}, 3},
+		"Loop":        {push.Config{Loop: func(context.Context, *push.Source) error { return nil }}, 0},
+		"QueueWait":   {push.Config{QueueWait: time.Second}, 0},
+		"MaxAttempts": {push.Config{MaxAttempts: 5}, 0},
+	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := open(t, push.Config{MaxAttempts: maxAttempts})
+			s := open(t, test.config)
 			var refused atomic.Int64
-			for range 10_003 {
+			for range 2003 {
 				go func() {
 					if errors.Is(s.Handle(context.Background(), item("a", "")), push.ErrAgain) {
 						refused.Add(1)
@@ -121,8 +128,8 @@ func TestWaitingCallsHaveALimit(t *testing.T) {
 			}
 
 			synctest.Wait()
-			if got := refused.Load(); got != want {
-				t.Errorf("MaxAttempts %d: %d calls are refused, want %d", maxAttempts, got, want)
+			if got := refused.Load(); got != test.refused {
+				t.Errorf("%s: %d calls are refused, want %d", name, got, test.refused)
 			}
 		})
 	}

@@ -38,7 +38,7 @@ import (
 //
 // The first call in a long queue is about to be given up, and the worker's time for it would be
 // wasted. So once that has happened, Receive passes over such calls; see package patience. It doesn't
-// if the broker has an order. The queue has at most mostWaiting calls.
+// if the broker has an order. mostWaiting limits the queue.
 //
 // # A lost connection
 //
