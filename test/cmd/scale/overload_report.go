@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	longestRecovery = time.Minute
+	longestRecovery = 40 * time.Second
 	normalWait      = time.Second // for a message to be applied
 
 	// This is cheaper than a count, and close to it: few handlers are rolled back.
