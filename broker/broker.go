@@ -128,7 +128,8 @@ type Capabilities struct {
 	LongestRedelivery time.Duration
 	// Subscription names the source's queue or group, such as "nats ORDERS/inventory". It has
 	// no hosts and no credentials, because it must be the same after a restart. The
-	// database stores it, and a consumer that later reads another one is refused.
+	// database stores it, and a consumer that later reads another one is refused. Of a name that
+	// begins with "mqtt ", the second word is not compared: it is a client ID or a group.
 	Subscription string
 }
 

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"time"
 )
 
 // A Loss is a range of messages that a broker no longer has, although a consumer needs them.
@@ -38,4 +39,11 @@ type LossWatch struct {
 	Bookmark string
 	// Positions are those in the database. They are set only with a Bookmark.
 	Positions map[string]string
+	// Change replaces the stored bookmark in one transaction, for sources whose processes each
+	// keep a part of it. Such a source has no method LossBookmark. now is the database's time,
+	// and change may be called more than once. Change is nil if the store keeps no bookmarks.
+	Change func(ctx context.Context, change func(bookmark string, now time.Time) string) error
+	// Registered is the Capabilities.Subscription under which the database knows the consumer.
+	// With MQTT, it may have another client ID or group than the source.
+	Registered string
 }

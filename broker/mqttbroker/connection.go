@@ -24,6 +24,7 @@ type sourceConnection struct {
 // same receivedPacket.
 type receivedPacket struct {
 	*paho.Publish
+	arrivedAt time.Time
 	ackCalled bool // Ack has marked the packet, but its PUBACK may have to wait for earlier ones
 }
 
@@ -62,6 +63,8 @@ func (s *Source) onDisconnected() (reconnect bool) {
 
 	s.stopSubscribing()
 	s.disconnected = true
+	s.facts.isSubscribed = false
+	s.facts.isOut = false
 	s.loseConnection()
 
 	if time.Since(s.connectedAt) > shortConnection {
@@ -83,6 +86,8 @@ func (s *Source) onDisconnected() (reconnect bool) {
 	case s.session.takenOver():
 		s.reportTakeover()
 		return false
+	case s.facts.mustDiscard:
+		return true // the source has closed the connection itself
 	}
 	s.reportDisconnect(reason)
 	return true

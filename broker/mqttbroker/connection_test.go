@@ -12,8 +12,8 @@ import (
 func TestWarningOfAFlood(t *testing.T) {
 	t.Parallel()
 	var lines log
-	s := &Source{config: SourceConfig{Logger: lines.logger()}, loggedStray: true, changed: make(chan struct{}), held: map[*delivery]struct{}{}}
-	large := paho.PublishReceived{Packet: &paho.Publish{Payload: make([]byte, broker.ReceiveBytes)}}
+	s := &Source{config: SourceConfig{Logger: lines.logger()}, changed: make(chan struct{}), held: map[*delivery]struct{}{}}
+	large := paho.PublishReceived{Packet: &paho.Publish{Payload: make([]byte, broker.ReceiveBytes), Properties: &paho.PublishProperties{}}}
 	for want, receiving := range []bool{true, false} {
 		for range 8 {
 			_, err := s.onPublish(large)

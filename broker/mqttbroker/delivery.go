@@ -181,10 +181,19 @@ func (d *delivery) size() int {
 	return size
 }
 
-func (d *delivery) Raw() []byte { return raw(d.packet.Publish) }
+// Raw begins with the topic if the message is stray, because its dead letter has nothing else.
+func (d *delivery) Raw() []byte {
+	if d.source.config.isStray(d.packet.Publish) {
+		return fmt.Appendf(nil, "%s\r\n%s", d.packet.Topic, raw(d.packet.Publish))
+	}
+	return raw(d.packet.Publish)
+}
 
 func (d *delivery) Message() (*yekbar.Message, error) {
 	m, err := decode(d.packet.Publish)
+	if config := &d.source.config; config.isStray(d.packet.Publish) {
+		err = config.strayError()
+	}
 	if err != nil {
 		return nil, fmt.Errorf("yekbar/broker/mqttbroker: a message of %q: %w", d.packet.Topic, err)
 	}

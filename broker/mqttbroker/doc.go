@@ -1,7 +1,7 @@
 // Package mqttbroker receives from and publishes to an MQTT 5 server, with QoS 1.
 //
 //	app := service.New(store, service.Config{})
-//	url := "mqtt://127.0.0.1:1883/orders/%23?client_id=inventory-1&group=inventory"
+//	url := "mqtt://127.0.0.1:1883/orders/%23?client_id=inventory-1"
 //	source := service.OpenSource(ctx, app, mqttbroker.OpenSource, url)
 //	app.Consume("inventory", source, takeStock, yekbar.Config{}, worker.Config{})
 //
@@ -9,7 +9,7 @@
 // [NewSource] takes a [SourceConfig] instead of a URL:
 //
 //	source, err := mqttbroker.NewSource(ctx, mqttbroker.SourceConfig{
-//		Servers: []string{"mqtt://127.0.0.1:1883"}, ClientID: "inventory-1", Group: "inventory", Filters: []string{"orders/#"},
+//		Servers: []string{"mqtt://127.0.0.1:1883"}, ClientID: "inventory-1", Filters: []string{"orders/#"},
 //	})
 //
 // # Identity
@@ -31,23 +31,24 @@
 //     back. Mosquitto 2.0.11 doesn't tell the reason and only closes the
 //     connection. Then the two clients take the session from each other, at the
 //     pace of Connection.Reconnect. This is logged as an error.
-//   - If the session has expired, its messages are lost. This is logged as an
-//     error. At the start of a process it is logged as a warning, because the
-//     client ID may be new.
-//   - A session keeps its subscriptions. If you change Filters or Group, name the
-//     old subscriptions in FormerSubscriptions. Otherwise the source still gets
-//     their messages, and the members of a former group miss them. The first such
-//     message is logged as an error.
+//   - If a session is gone, and no other process of the consumer has got its
+//     messages, the worker reports a loss.
+//   - A session keeps its subscriptions. If you change Filters or Group, the source
+//     ends the old ones when its worker has started. A message outside Filters is a
+//     dead letter, unless FormerSubscriptions names its subscription.
+//
+// By default each process gets every message, and the claims drop the copies. So a
+// process may stop for good, and its session just expires.
 //
 // In a shared subscription ($share/GROUP/FILTER) the server assigns each message to
 // a member of the group as soon as it is published. Mosquitto also assigns messages
-// to members that are not connected, until their sessions expire. So start every
-// client ID again that was ever used. If its messages may be lost, remove it with
-// RemoveSession.
+// to members that are not connected. So a member that stops leaves the group, if
+// another one stays, and a killed member must be started again. Mosquitto forgets
+// shared subscriptions in a restart. The worker reports that as a loss.
 //
 // # What to set on the server
 //
-//   - Allow QoS 1 and shared subscriptions. With QoS 0 only (Mosquitto: max_qos 0),
+//   - Allow QoS 1. With QoS 0 only (Mosquitto: max_qos 0),
 //     neither a source nor a publisher starts.
 //   - Keep sessions as long as SessionExpiry. In Mosquitto, set persistence true,
 //     and persistent_client_expiration to a longer time.

@@ -39,9 +39,10 @@ func InspectSource(ctx context.Context, rawURL string) (*Source, error) {
 
 // unchecked returns a closed source that has never connected.
 func unchecked(c SourceConfig, refusal error) *Source {
+	expiryRequired := c.SessionExpiry != 0
 	c = c.withDefaults()
 	return &Source{
-		config: c, sessionExpiry: c.SessionExpiry, session: newSession(), closed: true,
+		config: c, askedExpiry: c.SessionExpiry, sessionExpiry: c.SessionExpiry, session: newSession(), closed: true, expiryRequired: expiryRequired,
 		unchecked: fmt.Errorf("%w: the login and the subscription were not checked, because the URL's client ID would disconnect its worker. With a random client ID and group: %w",
 			errors.ErrUnsupported, refusal),
 	}

@@ -13,8 +13,8 @@ import (
 
 // OpenSource returns a source that a URL describes:
 //
-//	mqtt://USER:PASSWORD@HOST:PORT/FILTER?client_id=inventory-1&group=inventory
-//	mqtts://HOST/orders/%23?client_id=inventory-1&group=inventory&password_file=/run/secrets/mqtt
+//	mqtt://USER:PASSWORD@HOST:PORT/FILTER?client_id=inventory-1
+//	mqtts://HOST/orders/%23?client_id=inventory-1&password_file=/run/secrets/mqtt
 //
 // The path is the topic filter, in which # is written as %23. The option filter has
 // further filters, with commas. The port is 1883 by default, and 8883 with mqtts.
@@ -38,9 +38,9 @@ func parseSourceURL(rawURL string) (*brokerurl.URL, SourceConfig, error) {
 		Filters:             readFilters(u, "filter"),
 		FormerSubscriptions: readFilters(u, "former"),
 		Retained:            u.Bool("retained", false),
-		SessionExpiry:       u.Duration("session_expiry", 24*time.Hour),
+		SessionExpiry:       u.Duration("session_expiry", defaultSessionExpiry),
 	}
-	if s.SessionExpiry == 24*time.Hour {
+	if !u.Has("session_expiry") {
 		s.SessionExpiry = 0 // the default, for which the server may also grant less
 	}
 	if n := u.Int("receive_maximum", 128); n < 1 || n > math.MaxUint16 {

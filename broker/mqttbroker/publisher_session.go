@@ -3,7 +3,6 @@ package mqttbroker
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/eclipse/paho.golang/autopaho"
 	"github.com/eclipse/paho.golang/paho"
@@ -23,7 +22,7 @@ func (c *PublisherConfig) checkSession(ctx context.Context) error {
 	}
 
 	// MQTT doesn't tell the expiry that a consumer has asked for, so this is the default.
-	config.SessionExpiryInterval = uint32(defaultSessionExpiry / time.Second)
+	config.SessionExpiryInterval = seconds(defaultSessionExpiry)
 
 	first := c.firstConnect()
 	var hasSession bool

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/eclipse/paho.golang/paho"
 
@@ -25,7 +26,7 @@ func (s *Source) onPublish(received paho.PublishReceived) (handled bool, err err
 		return true, nil
 	}
 
-	packet := &receivedPacket{Publish: received.Packet}
+	packet := &receivedPacket{Publish: received.Packet, arrivedAt: time.Now()}
 	switch {
 	case packet.QoS == 0:
 		s.noteQoS0(packet.Topic) // such a message needs no PUBACK
@@ -42,7 +43,7 @@ func (s *Source) onPublish(received paho.PublishReceived) (handled bool, err err
 		conn.unacknowledged = append(conn.unacknowledged, packet)
 		conn.mostUnacknowledged = max(conn.mostUnacknowledged, len(conn.unacknowledged))
 	}
-	s.warnOfStray(received.Packet)
+	s.noteStray(received.Packet)
 
 	s.deliveries++
 	d := &delivery{
@@ -59,16 +60,6 @@ func (s *Source) onPublish(received paho.PublishReceived) (handled bool, err err
 
 	s.wake()
 	return true, nil
-}
-
-// warnOfStray logs the first message of a subscription that is not configured. s.mu is held.
-func (s *Source) warnOfStray(packet *paho.Publish) {
-	if s.loggedStray || !s.config.isStray(packet) {
-		return
-	}
-	s.loggedStray = true
-	s.config.Logger.Error("the MQTT session has a subscription that is not configured: to end it, name it in FormerSubscriptions (in a URL: former)",
-		"client_id", s.config.ClientID, "topic", packet.Topic)
 }
 
 // warnOfFlood logs once if the queue has far more bytes than one Receive returns. s.mu is held.

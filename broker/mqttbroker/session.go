@@ -72,7 +72,7 @@ func (s *watchedSession) ConnectionLost(packet *packets.Disconnect) error {
 // disconnect sends DISCONNECT and waits until the server closes the connection. The
 // client library would close it at once. The server's next write would then fail,
 // and it would drop the acknowledgements that it has not read yet.
-func (s *watchedSession) disconnect() {
+func (s *watchedSession) disconnect(packet *paho.Disconnect) {
 	conn := s.socket.Load()
 	if conn == nil {
 		return
@@ -82,8 +82,7 @@ func (s *watchedSession) disconnect() {
 	timeout := time.AfterFunc(disconnectTimeout, func() { conn.Close() })
 	defer timeout.Stop()
 
-	packet := new(paho.Disconnect).Packet()
-	if _, err := packet.WriteTo(conn.WriteCloser); err == nil {
+	if _, err := packet.Packet().WriteTo(conn.WriteCloser); err == nil {
 		<-conn.ended
 	}
 }

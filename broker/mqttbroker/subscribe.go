@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/eclipse/paho.golang/autopaho"
-	"github.com/eclipse/paho.golang/packets"
 	"github.com/eclipse/paho.golang/paho"
 
 	"github.com/yekbar-go/yekbar/broker"
@@ -55,7 +54,7 @@ func (c *SourceConfig) missingFeature(server *paho.ConnackProperties) error {
 	case hasOnlyQoS0(server):
 		return errQoS0
 	case c.Group != "" && !server.SharedSubAvailable:
-		return errors.New("the server has no shared subscriptions: allow them, or leave out Group and run one process")
+		return errors.New("the server has no shared subscriptions: allow them, or leave out Group")
 	case !server.WildcardSubAvailable && slices.ContainsFunc(c.Filters, hasWildcard):
 		return errors.New("the server has no wildcards: allow them, or name each topic in Filters")
 	case c.Retained && !server.RetainAvailable:
@@ -74,7 +73,7 @@ func hasWildcard(filter string) bool { return strings.ContainsAny(filter, "+#") 
 // an error if that is less than SourceConfig.SessionExpiry. s.mu is held.
 func (s *Source) checkExpiry(server *paho.ConnackProperties) error {
 	// A server that names no expiry has granted the one that was asked for.
-	asked := s.config.SessionExpiry
+	asked := s.askedExpiry
 	s.sessionExpiry = asked
 	if server.SessionExpiryInterval != nil {
 		s.sessionExpiry = time.Duration(*server.SessionExpiryInterval) * time.Second
@@ -95,23 +94,30 @@ func (s *Source) checkExpiry(server *paho.ConnackProperties) error {
 // noteNewSession reports it if the server had no session for the client ID. s.mu is
 // held.
 func (s *Source) noteNewSession(present bool) {
-	switch {
-	case present:
-		// The server has kept the session.
+	hadSession := s.hadSession
+	s.hadSession = true
+	if present {
+		return
+	}
 
-	case s.hadSession:
-		s.noteLostSession()
-		s.goroutines.Go(func() { _ = s.losses.Flush(s.ctx) }) // it fails only after Close
-		s.config.Logger.Error("the MQTT server has lost the session: its messages are lost",
+	// Only the roster knows whether messages are lost, because another process may have got them.
+	isWanted := s.facts.mustDiscard
+	s.facts.mustDiscard = false
+	s.facts.isNew = true
+	s.facts.newSince = time.Time{}
+	switch {
+	case isWanted:
+		// discardIfOverdue has logged it.
+
+	case hadSession:
+		s.facts.lostRunning = true
+		s.config.Logger.Error("the MQTT server has lost the session, and the messages in it",
 			"client_id", s.config.ClientID, "session_expiry", s.sessionExpiry)
 
 	default:
-		// The client ID may be new. WatchLosses finds out whether a worker has used it before.
-		s.beganSession = true
-		s.config.Logger.Warn("the MQTT server has created a session for the client ID: if the client has run before, its session has expired, and all messages since then are lost",
+		s.config.Logger.Info("the MQTT server has created a session for the client ID",
 			"client_id", s.config.ClientID, "session_expiry", s.sessionExpiry)
 	}
-	s.hadSession = true
 }
 
 // subscribe tries until it succeeds or the connection is lost. withID says that the server
@@ -130,6 +136,9 @@ func (s *Source) subscribe(ctx context.Context, client *autopaho.ConnectionManag
 		isWorthReporting := ack != nil || result == permanent || errors.Is(err, context.DeadlineExceeded)
 		if isWorthReporting {
 			s.mu.Lock()
+			if result == success && ctx.Err() == nil {
+				s.noteSubscribed()
+			}
 			s.setSubscribed(result, err)
 			s.mu.Unlock()
 		}
@@ -160,10 +169,20 @@ func (c *SourceConfig) subscribePacket(withID bool) *paho.Subscribe {
 	}
 
 	if withID {
-		id := c.groupID()
+		id := c.subscriptionID()
 		packet.Properties = &paho.SubscribeProperties{SubscriptionIdentifier: &id}
 	}
 	return packet
+}
+
+// noteSubscribed records that the present connection has its subscription. s.mu is held.
+func (s *Source) noteSubscribed() {
+	s.facts.isSubscribed = true
+	s.facts.subscribedAt = time.Now()
+	if s.facts.isNew && s.facts.newSince.IsZero() {
+		s.facts.newSince = s.facts.subscribedAt
+	}
+	s.askForCheckIn()
 }
 
 // setSubscribed stores whether there is a subscription. At the start, an error ends
@@ -202,50 +221,12 @@ func (c *SourceConfig) retainHandling() byte {
 	return never
 }
 
-// groupID returns the subscription identifier. The server adds it to each message,
-// so that messages for a former group are recognised.
-func (c *SourceConfig) groupID() int {
+// subscriptionID returns the subscription identifier. The server adds it to each message,
+// so that the messages of this configuration are recognised.
+func (c *SourceConfig) subscriptionID() int {
 	h := fnv.New32a()
-	h.Write([]byte(c.Group))     // never fails
-	return int(h.Sum32()>>5) + 1 // at most 268,435,455
-}
-
-// unsubscribeFormer ends subscriptions that the session may have from an earlier
-// configuration.
-func (s *Source) unsubscribeFormer(ctx context.Context, client *autopaho.ConnectionManager) {
-	// If the source had no Group before, it has subscribed to the same filters directly.
-	former := slices.Clone(s.config.FormerSubscriptions)
-	if s.config.Group != "" {
-		former = append(former, s.config.Filters...)
-	}
-	if len(former) == 0 {
-		return
-	}
-
-	ack, err := client.Unsubscribe(ctx, &paho.Unsubscribe{Topics: former})
-	if ctx.Err() != nil {
-		return
-	}
-	if err != nil {
-		s.config.Logger.Warn("former MQTT subscriptions could not be ended; the next connection tries again", "client_id", s.config.ClientID, "former", former, "error", err)
-		return
-	}
-
-	// The server has another code for a subscription that didn't exist.
-	for i, code := range ack.Reasons {
-		if code == packets.UnsubackSuccess && i < len(former) {
-			s.config.Logger.Info("a former MQTT subscription was ended", "client_id", s.config.ClientID, "former", former[i])
-		}
-	}
-}
-
-// isStray reports whether a message belongs to a subscription that is not
-// configured.
-func (c *SourceConfig) isStray(p *paho.Publish) bool {
-	if id := p.Properties.SubscriptionIdentifier; id != nil && *id != c.groupID() {
-		return true
-	}
-	return !slices.ContainsFunc(c.Filters, func(f string) bool { return matches(f, p.Topic) })
+	h.Write([]byte(strings.Join(c.subscriptions(), "\x00"))) // never fails
+	return int(h.Sum32()>>5) + 1                             // at most 268,435,455
 }
 
 // matches reports whether a topic matches a filter (MQTT 5, 4.7).

@@ -119,7 +119,7 @@ func (b Broker) consumer(all []yekbar.ConsumerStatus) (string, error) {
 			return "", operate.Refused("consumer %q reads %q, but its --broker is %q. If the subscription has changed since the backup, repeat ", c.Name, c.Subscription, subscription).
 				Then(operate.Mention("consumers confirm"))
 		}
-		if c.Subscription == subscription {
+		if settings.SameSubscription(c.Subscription, subscription) {
 			names = append(names, c.Name)
 		}
 	}
@@ -138,7 +138,7 @@ func (b Broker) consumer(all []yekbar.ConsumerStatus) (string, error) {
 // readsAnother reports whether a consumer is known to read another subscription than the given
 // one. An empty subscription is unknown.
 func readsAnother(c yekbar.ConsumerStatus, subscription string) bool {
-	return c.Subscription != "" && subscription != "" && c.Subscription != subscription
+	return c.Subscription != "" && subscription != "" && !settings.SameSubscription(c.Subscription, subscription)
 }
 
 // rewindable returns nil if the broker can't deliver again.

@@ -12,7 +12,7 @@ import (
 func TestASessionThatIsGoneIsALoss(t *testing.T) {
 	t.Parallel()
 	url := servers.Mosquitto(t)
-	for group, want := range map[string][]string{"": {"no longer had it"}, "scaled-down": nil} {
+	for _, group := range []string{"", "inventory"} {
 		c := subscribe(t, url)
 		c.Group = group
 		lab := brokersuite.NewLossLab(t, func(t testing.TB) *mqttbroker.Source { return newSource(t, c) })
@@ -29,7 +29,7 @@ func TestASessionThatIsGoneIsALoss(t *testing.T) {
 		must.Succeed(t, mqttbroker.RemoveSession(t.Context(), c.Connection, c.ClientID))
 		handle(3)
 		handle(4)
-		lab.Want(want...)
+		lab.Want("no longer had it")
 	}
 }
 

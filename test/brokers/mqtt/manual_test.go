@@ -16,7 +16,7 @@ func TestTheManualsProgram(t *testing.T) {
 	page.AddToPath(servers.Client(t, "mosquitto_pub"))
 	page.Setenv("YEKBAR_TEST_MOSQUITTO", servers.Mosquitto(t))
 	page.Rename("orders", "inventory")
-	page.Warnings = []string{"has created a session", "its limit for one session"}
+	page.Warnings = []string{"its limit for one session"}
 
 	page.Prepare("docs/brokers/README.md")
 	page.Run("export")

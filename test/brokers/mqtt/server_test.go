@@ -121,35 +121,18 @@ func TestRetained(t *testing.T) {
 	ack(t, d)
 }
 
-// The session keeps the subscriptions of an earlier configuration. The source logs
-// that, and ends them if they are configured as former subscriptions.
+// The source ends the subscriptions that are configured as former ones.
 func TestFormerSubscriptions(t *testing.T) {
 	t.Parallel()
 	url := servers.Mosquitto(t)
 	first := subscribe(t, url)
 	closeInTime(t, newSource(t, first))
+	second := first
+	second.Group += "-new"
+	closeInTime(t, newSource(t, second))
+
 	p := publisher(t, url)
 	old := first.Filters[0]
-	for _, test := range []struct {
-		what   string
-		change func(*mqttbroker.SourceConfig)
-		copies int
-	}{
-		{"the topic", func(c *mqttbroker.SourceConfig) { c.Filters = []string{old + "/new"} }, 1},
-		{"the group", func(c *mqttbroker.SourceConfig) { c.Group += "-new" }, 2}, // one for each group
-	} {
-		var log brokersuite.Log
-		c := first
-		c.Logger = log.Logger()
-		test.change(&c)
-		s := newSource(t, c)
-		publish(t, p, old, 1, 1)
-		ack(t, receive(t, s, test.copies)...)
-		if !log.Has("FormerSubscriptions") {
-			t.Errorf("%s changed, and the log does not name FormerSubscriptions", test.what)
-		}
-		closeInTime(t, s)
-	}
 	c := first
 	c.Filters = []string{old + "/new"}
 	c.FormerSubscriptions = []string{"$share/" + first.Group + "/" + old, "$share/" + first.Group + "-new/" + old}
@@ -165,12 +148,8 @@ func TestFormerSubscriptions(t *testing.T) {
 		t.Errorf("publishing to the former topic returned %v, so a subscription to it still exists", err)
 	}
 	publish(t, p, old+"/new", 3, 3)
-	for got := ""; got != "m-3"; { // m-1 may be delivered again, because Close can overtake its acknowledgement
-		d := receive(t, s, 1)[0]
-		if got = brokersuite.ID(t, d); got == "m-2" {
-			t.Error("a message of a former subscription was delivered")
-		}
-		ack(t, d)
+	if got := brokersuite.ID(t, receive(t, s, 1)[0]); got != "m-3" {
+		t.Errorf("%q was delivered, want m-3", got)
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 var mqttKind = &kind{
 	name:         "MQTT",
 	schemes:      []string{"mqtt", "mqtts"},
-	subscription: "mqtt://HOST:PORT/FILTER?client_id=ID&group=GROUP",
+	subscription: "mqtt://HOST:PORT/FILTER?client_id=ID",
 	server:       "mqtt://HOST:PORT",
 	open: func(ctx context.Context, rawURL, _ string) (broker.Source, error) {
 		return mqttbroker.OpenSource(ctx, rawURL)
