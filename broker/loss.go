@@ -29,6 +29,11 @@ type Loss struct {
 //	LossBookmark(context.Context) string
 //
 // A wrapper of a Source needs both, or the method Unwrap. Otherwise losses are only logged.
+//
+// A source that needs the bookmark for [Positioner.Acknowledged] gets it earlier through a third
+// method:
+//
+//	LoadBookmark(bookmark string)
 type LossWatch struct {
 	// Keep stores losses in the database, and ignores those that it has already. It waits for a
 	// database that is unavailable, and fails only if its context ends. The source calls it

@@ -103,5 +103,5 @@ func (s *Source) LossBookmark(ctx context.Context) string {
 	if b == nil || s.monitor.losses.Pending() {
 		return ""
 	}
-	return fmt.Sprintf(bookmarkFormat, b.created, b.next, b.deliveries, b.holes) + s.monitor.backlog.Bookmark()
+	return fmt.Sprintf(bookmarkFormat, b.created, b.next, b.deliveries, b.holes) + s.end.bookmark() + s.monitor.backlog.Bookmark()
 }

@@ -1,10 +1,6 @@
 package natsbroker
 
-import (
-	"context"
-
-	"github.com/nats-io/nats.go/jetstream"
-)
+import "context"
 
 // A stream with another creation time is usually a new one, in which earlier positions mean
 // nothing. But a mirror, and a stream that was restored from a backup, keep the sequences and the
@@ -29,19 +25,5 @@ func (s *Source) positionInCopy(ctx context.Context, seq uint64, now snapshot) (
 	if err != nil {
 		return 0, problem(s.js, err, "stream %q", s.config.Stream)
 	}
-
-	// This is a binary search for the end of the messages that are older than the stream.
-	for begin := state.FirstSeq; begin < end; {
-		middle := begin + (end-begin)/2
-		next, err := nextMessage(ctx, stream, jetstream.ConsumerConfig{}, middle)
-		switch {
-		case err != nil:
-			return 0, problem(s.js, err, "message %d of the stream %q", middle, s.config.Stream)
-		case next != nil && next.Time.Before(now.stream.Created):
-			begin = middle + 1
-		default:
-			end = middle
-		}
-	}
-	return end, nil
+	return s.firstStoredFrom(ctx, stream, now.stream.Created, end)
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // This file is about a stream or a consumer that was deleted, or whose server has lost its data.
-// An open source never creates them again: an operator or a rewind may be replacing them.
+// An open source doesn't create them again: an operator or a rewind may be replacing them.
 
 func isMissing(err error) bool {
 	return errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, jetstream.ErrConsumerNotFound)

@@ -50,6 +50,10 @@
 // learns only of messages that had waited for two seconds. If the stream's limits keep
 // messages for less than two seconds, it can be warned although it has lost none.
 //
+// A power cut can cost a stream its last messages. A source reports that too. If the consumer would
+// skip the new messages that get their sequences, Receive creates it again with an earlier start.
+// That needs the rights to delete and create consumers; without them, Receive fails.
+//
 // Messages that newer values of their subject have replaced are logged too, but raise no alarm in
 // the worker. This applies to a stream with rollups or with a max_msgs_per_subject of 1. With limits
 // retention it applies up to 64, unless a purge or another limit may have removed them.

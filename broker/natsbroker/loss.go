@@ -12,7 +12,9 @@ import (
 )
 
 // A Loss says that messages were removed from the stream before the consumer got them:
-// by MaxMsgs, MaxBytes, MaxAge or another limit, or by a purge.
+// by MaxMsgs, MaxBytes, MaxAge or another limit, or by a purge. Or it says that the server
+// has lost the end of the stream, as in a power cut. Its numbers are then estimates, and the
+// consumer may have got some of the messages before.
 type Loss struct {
 	Stream, Consumer string
 	// From and To limit the sequences of the lost messages: at least From, below To.
@@ -24,9 +26,15 @@ type Loss struct {
 	// have had subjects that the consumer does not get: a removed message has no
 	// subject any more.
 	AtMost bool
+
+	fromEnd bool // the server has lost the end of the stream
 }
 
 func (l Loss) String() string {
+	if l.fromEnd {
+		return fmt.Sprintf("%s/%s: the server has lost about %d messages from the end of the stream, between the sequences %d and %d; those that the consumer had not handled are lost",
+			l.Stream, l.Consumer, l.Messages, l.From, l.To)
+	}
 	if l.AtMost {
 		return fmt.Sprintf("%s/%s: %d messages between the sequences %d and %d were removed by a limit of the stream or a purge, while messages waited for the consumer; those that were for this consumer are lost",
 			l.Stream, l.Consumer, l.Messages, l.From, l.To)

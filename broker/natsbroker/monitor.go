@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
@@ -70,8 +71,13 @@ func (s *Source) refresh(ctx context.Context) (snapshot, error) {
 		now, err = read(ctx)
 	}
 	if err != nil {
+		// In a cluster, the stream's server can restart while the connection stays.
+		if errors.Is(err, broker.ErrOutage) {
+			s.end.doubt()
+		}
 		return snapshot{}, s.explainDeleted(err)
 	}
+	s.end.noteSnapshot(previous, now)
 	s.monitor.last = now
 	s.monitor.takenAt = time.Now()
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"strconv"
 	"time"
 
@@ -114,12 +115,17 @@ func (s *Source) listAcknowledged(ctx context.Context, now snapshot, from map[st
 		return problem(s.js, err, "stream %q", s.config.Stream)
 	}
 
+	last, err := s.lastAcknowledged(ctx, stream, now)
+	if err != nil {
+		return err
+	}
+
 	// If a consumer was replaced by one that begins after the position, the messages in between
 	// are a real gap. But one that gets the last message of each subject skips many as it goes.
 	mayHaveSkipped := from[s.config.Stream] == "" || c.Config.DeliverPolicy == jetstream.DeliverLastPerSubjectPolicy
 
 	tries := limit * gapFactor
-	for seq := c.AckFloor.Stream; seq >= first && limit > 0 && tries > 0; seq-- {
+	for seq := last; seq >= first && limit > 0 && tries > 0; seq-- {
 		tries--
 		raw, err := s.storedMessage(ctx, stream, seq)
 		if err != nil {
@@ -198,17 +204,30 @@ func (s *Source) Rewind(ctx context.Context, positions map[string]string) error 
 			c.Metadata[metaOld], start, s.config.Stream, s.config.Durable, s.config.startByHand(seq))
 	}
 
-	c.DeliverPolicy = jetstream.DeliverByStartSequencePolicy
-	c.OptStartSeq = seq
-	c.OptStartTime = nil
-	if c.Metadata == nil {
-		c.Metadata = map[string]string{}
-	}
-	c.Metadata[metaRewound] = "true"
+	return s.replaceConsumer(ctx, startingAt(c, seq))
+}
 
+// startingAt returns the configuration of a consumer that replaces c, and begins at a sequence.
+func startingAt(c jetstream.ConsumerConfig, first uint64) jetstream.ConsumerConfig {
+	c.DeliverPolicy = jetstream.DeliverByStartSequencePolicy
+	c.OptStartSeq = first
+	c.OptStartTime = nil
+
+	metadata := map[string]string{metaRewound: "true"}
+	maps.Copy(metadata, c.Metadata)
+	c.Metadata = metadata
+	return c
+}
+
+// replaceConsumer deletes the consumer, and creates it again. If another process is faster, the
+// error may be jetstream.ErrConsumerExists.
+func (s *Source) replaceConsumer(ctx context.Context, c jetstream.ConsumerConfig) error {
 	// If the process is killed between deleting and creating, the spare has the configuration.
 	hasSpare := createSpare(ctx, s.js, s.config, c)
-	if err := s.js.DeleteConsumer(ctx, s.config.Stream, s.config.Durable); err != nil {
+
+	deleting, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if err := s.js.DeleteConsumer(deleting, s.config.Stream, s.config.Durable); err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return problem(s.js, err, "consumer %q of the stream %q can't be deleted", s.config.Durable, s.config.Stream)
 	}
 	if _, err := s.js.CreateConsumer(ctx, s.config.Stream, c); err != nil {

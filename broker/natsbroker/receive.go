@@ -39,7 +39,7 @@ func (s *Source) Receive(ctx context.Context, limit int) ([]broker.Delivery, err
 		if err == nil {
 			return deliveries, nil
 		}
-		if err := s.receiveProblem(ctx, err); err != nil {
+		if err := s.receiveProblem(ctx, err); err != nil && !s.awaitReplacement(ctx, err) {
 			return nil, err
 		}
 	}
@@ -54,6 +54,10 @@ func (s *Source) fetch(ctx context.Context, limit int) ([]broker.Delivery, error
 
 	for {
 		err := s.readArrived()
+
+		if err := s.checkEnd(ctx); err != nil {
+			return nil, err
+		}
 
 		// A pinned consumer's buffer may be out of order, so nothing is returned if this fails.
 		if s.config.SingleActive {

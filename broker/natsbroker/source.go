@@ -61,6 +61,7 @@ import (
 //	monitor.go    compares the state of the stream and the consumer every 2 s
 //	loss.go       finds messages that were removed before the consumer got them
 //	compaction.go tells whether newer values have replaced those messages on purpose
+//	lost_end.go   handles a stream that has lost its last messages, as in a power cut
 //	deleted.go    handles a stream or a consumer that was deleted
 //	positions.go  goes back after a restore of the database
 //	own_start.go  tells the messages before a consumer's start from acknowledged ones
@@ -80,7 +81,7 @@ import (
 //   - watchOld watches the consumer of SourceConfig.StartAfter, if that is set.
 //
 // Locks are taken in this order: Source.receiving, monitor.mu, the pin's lease, runState.mu, a
-// delivery's lease, Source.mu.
+// delivery's lease, Source.mu. No lock is taken while knownEnd.mu is held.
 //
 // # Words
 //
@@ -124,6 +125,7 @@ type Source struct {
 	status     chan nats.Status // the client library reports a lost connection here
 	goroutines sync.WaitGroup   // the background goroutines
 	monitor    monitor
+	end        knownEnd
 
 	ackWait      atomic.Int64 // the consumer's current AckWait
 	unordered    atomic.Bool  // see NeedOrder
@@ -195,6 +197,7 @@ func NewSource(ctx context.Context, js jetstream.JetStream, c SourceConfig) (*So
 	s.monitor.last = now
 	s.monitor.takenAt = time.Now()
 	s.monitor.startSeq = now.stream.State.LastSeq
+	s.end.noteSnapshot(now, now)
 
 	s.ctx = s.receiving.Context()
 	s.connCtx, s.endConnCtx = context.WithCancel(s.ctx)
@@ -230,6 +233,8 @@ func (s *Source) Keeps(ctx context.Context) (time.Duration, error) {
 // watchConnection ends and replaces s.connCtx each time the connection is lost.
 func (s *Source) watchConnection() {
 	for range s.status {
+		s.end.doubt()
+
 		s.mu.Lock()
 		s.endConnCtx()
 		s.connCtx, s.endConnCtx = context.WithCancel(s.ctx) //nolint:fatcontext // the previous one has just ended

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 )
@@ -39,4 +40,27 @@ func nextMessage(ctx context.Context, stream jetstream.Stream, c jetstream.Consu
 		}
 	}
 	return next, nil
+}
+
+// firstStoredFrom returns the sequence after the messages that were stored before a time, or end if
+// that is lower. It is a binary search.
+func (s *Source) firstStoredFrom(ctx context.Context, stream jetstream.Stream, from time.Time, end uint64) (uint64, error) {
+	state := stream.CachedInfo().State
+	if state.LastTime.Before(from) {
+		return end, nil
+	}
+
+	for begin := max(state.FirstSeq, 1); begin < end; {
+		middle := begin + (end-begin)/2
+		next, err := nextMessage(ctx, stream, jetstream.ConsumerConfig{}, middle)
+		switch {
+		case err != nil:
+			return 0, problem(s.js, err, "message %d of the stream %q", middle, s.config.Stream)
+		case next != nil && next.Time.Before(from):
+			begin = middle + 1
+		default:
+			end = middle
+		}
+	}
+	return end, nil
 }
