@@ -18,7 +18,8 @@ import (
 // can do this as well (PublishMsgAsync), but that costs as much again as the sending: it
 // makes channels for each message, and decodes each answer.
 type confirmations struct {
-	window int // how many messages may be unconfirmed, in all calls together
+	window int   // how many messages may be unconfirmed, in all calls together
+	link   *link // may be nil
 
 	mu          sync.Mutex
 	inbox       *nats.Subscription    // for the answers; nil before the first message
@@ -37,6 +38,7 @@ type confirmations struct {
 type sentMessage struct {
 	call  *publishCall
 	index int
+	size  int
 	at    time.Time
 }
 
@@ -48,8 +50,8 @@ type publishCall struct {
 	ended     error          // why the call no longer waits; guarded by confirmations.mu
 }
 
-func newConfirmations(window int) *confirmations {
-	c := &confirmations{window: window, unconfirmed: map[int64]sentMessage{}}
+func newConfirmations(window int, l *link) *confirmations {
+	c := &confirmations{window: window, link: l, unconfirmed: map[int64]sentMessage{}}
 	c.hasRoom.L = &c.mu
 	return c
 }
@@ -91,7 +93,7 @@ func (c *confirmations) close() {
 
 // register waits until the window has room for a message. It returns the message's number,
 // and the subject for its answer.
-func (c *confirmations) register(call *publishCall, index int) (number int64, reply string, err error) {
+func (c *confirmations) register(call *publishCall, index, size int) (number int64, reply string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
@@ -104,7 +106,8 @@ func (c *confirmations) register(call *publishCall, index int) (number int64, re
 
 	c.lastNumber++
 	number = c.lastNumber
-	c.unconfirmed[number] = sentMessage{call: call, index: index, at: time.Now()}
+	c.unconfirmed[number] = sentMessage{call: call, index: index, size: size, at: time.Now()}
+	c.link.addUnconfirmed(size)
 	c.full = len(c.unconfirmed) >= c.window
 	call.open.Add(1)
 	return number, c.prefix + strconv.FormatInt(number, 10), nil
@@ -122,6 +125,7 @@ func (c *confirmations) resolve(number int64, err error) {
 // resolveLocked is resolve for a caller that holds c.mu.
 func (c *confirmations) resolveLocked(number int64, m sentMessage, err error) {
 	delete(c.unconfirmed, number)
+	c.link.addUnconfirmed(-m.size)
 	m.call.errs[m.index] = err
 	m.call.open.Done()
 
@@ -148,12 +152,28 @@ func (c *confirmations) abandon(call *publishCall, err error) {
 	}
 }
 
+// hasOverdue reports whether expire would fail a message.
+func (c *confirmations) hasOverdue(call *publishCall, now time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, m := range c.unconfirmed {
+		if m.isOverdue(call, now) {
+			return true
+		}
+	}
+	return false
+}
+
+func (m sentMessage) isOverdue(call *publishCall, now time.Time) bool {
+	return m.call == call && now.Sub(m.at) >= confirmTimeout
+}
+
 // expire fails those messages of a call that have waited too long for their answers.
 func (c *confirmations) expire(call *publishCall, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for number, m := range c.unconfirmed {
-		if m.call == call && now.Sub(m.at) >= confirmTimeout {
+		if m.isOverdue(call, now) {
 			c.missed = true
 			c.resolveLocked(number, m, fmt.Errorf("%w: no confirmation for %v", broker.ErrOutage, confirmTimeout))
 		}

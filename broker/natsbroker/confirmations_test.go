@@ -42,13 +42,13 @@ func TestParseConfirmation(t *testing.T) {
 // message has taken its place in the window. It must not confirm that one.
 func TestLateConfirmation(t *testing.T) {
 	t.Parallel()
-	c, call := newConfirmations(1), &publishCall{errs: make([]error, 2)}
-	first, _, err := c.register(call, 0)
+	c, call := newConfirmations(1, nil), &publishCall{errs: make([]error, 2)}
+	first, _, err := c.register(call, 0, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	c.expire(call, time.Now().Add(confirmTimeout))
-	second, _, err := c.register(call, 1)
+	second, _, err := c.register(call, 1, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,10 +65,10 @@ func TestLateConfirmation(t *testing.T) {
 func TestMessageThatWaitsForRoomIsNotOvertaken(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := newConfirmations(4)
+		c := newConfirmations(4, nil)
 		var registered atomic.Int64
 		send := func() {
-			if _, _, err := c.register(&publishCall{errs: make([]error, 1)}, 0); err != nil {
+			if _, _, err := c.register(&publishCall{errs: make([]error, 1)}, 0, 0); err != nil {
 				t.Error(err)
 			}
 			registered.Add(1)

@@ -120,6 +120,11 @@
 // deleted, alone or with its stream, its deliveries are lost at once. Otherwise they
 // could acknowledge messages of a new stream with the same name.
 //
+// # Slow networks
+//
+// On a connection from [Connect], bytes that move are a sign of life. An answer that waits behind
+// large messages is not overdue. The server has its own limits: write_deadline, and AckWait.
+//
 // # Order
 //
 // By default all sources of a consumer share its messages, and a redelivered message comes after

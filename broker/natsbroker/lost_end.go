@@ -94,7 +94,7 @@ func (s *Source) readEnd(ctx context.Context, known endMark) (now snapshot, stre
 	}
 
 	read := func() error {
-		asking, cancel := context.WithTimeout(ctx, callTimeout)
+		asking, cancel := withPatience(ctx, s.nc, callTimeout)
 		defer cancel()
 		stream, err = s.js.Stream(asking, s.config.Stream)
 		if err == nil {
@@ -111,9 +111,7 @@ func (s *Source) readEnd(ctx context.Context, known endMark) (now snapshot, stre
 	}
 
 	// A new leader may still be storing the last messages. Without a leader, any replica answers.
-	select {
-	case <-time.After(askAgainAfter):
-	case <-ctx.Done():
+	if !pause(ctx, askAgainAfter) {
 		return now, nil, ctx.Err()
 	}
 	if err := read(); err != nil {

@@ -56,7 +56,7 @@ type possibleLoss struct {
 // It returns only when the losses are stored. Otherwise the worker could store a position after a
 // loss, and a kill would then hide that loss.
 func (s *Source) refresh(ctx context.Context) (snapshot, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := withPatience(ctx, s.nc, callTimeout)
 	defer cancel()
 	s.monitor.mu.Lock()
 	defer s.monitor.mu.Unlock()

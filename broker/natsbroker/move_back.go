@@ -78,14 +78,10 @@ func (s *Source) awaitReplacement(ctx context.Context, err error) bool {
 
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	for {
-		select {
-		case <-time.After(askAgainAfter):
-		case <-ctx.Done():
-			return false
-		}
+	for pause(ctx, askAgainAfter) {
 		if _, err := s.refresh(ctx); err == nil {
 			return true
 		}
 	}
+	return false
 }

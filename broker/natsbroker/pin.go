@@ -141,7 +141,7 @@ func (s *Source) keepPin() {
 		}
 
 		// If renewals keep failing, the pin runs out. Receive reports an outage.
-		renewing, cancel := context.WithTimeout(s.ctx, every)
+		renewing, cancel := withPatience(s.ctx, s.nc, every)
 		_ = s.renewPin(renewing, p)
 		cancel()
 	}

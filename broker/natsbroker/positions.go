@@ -149,7 +149,7 @@ func (s *Source) listAcknowledged(ctx context.Context, now snapshot, from map[st
 
 // storedMessage returns the message at a sequence, or nil if the stream has none there.
 func (s *Source) storedMessage(ctx context.Context, stream jetstream.Stream, seq uint64) (raw *jetstream.RawStreamMsg, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := withPatience(ctx, s.nc, callTimeout)
 	defer cancel()
 	raw, err = stream.GetMsg(ctx, seq)
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
@@ -225,7 +225,7 @@ func (s *Source) replaceConsumer(ctx context.Context, c jetstream.ConsumerConfig
 	// If the process is killed between deleting and creating, the spare has the configuration.
 	hasSpare := createSpare(ctx, s.js, s.config, c)
 
-	deleting, cancel := context.WithTimeout(ctx, callTimeout)
+	deleting, cancel := withPatience(ctx, s.nc, callTimeout)
 	defer cancel()
 	if err := s.js.DeleteConsumer(deleting, s.config.Stream, s.config.Durable); err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return problem(s.js, err, "consumer %q of the stream %q can't be deleted", s.config.Durable, s.config.Stream)

@@ -109,8 +109,8 @@ func (s *Source) followConnection() error {
 
 // waitForMessage waits for a message or a status, and handles it. s.receiving is locked.
 func (s *Source) waitForMessage(ctx context.Context) error {
-	silence := time.NewTimer(2 * s.pull.heartbeat)
-	defer silence.Stop()
+	silence, cancel := withPatience(context.Background(), s.nc, 2*s.pull.heartbeat)
+	defer cancel()
 
 	select {
 	case m := <-s.pull.msgs:
@@ -129,7 +129,11 @@ func (s *Source) waitForMessage(ctx context.Context) error {
 	case <-s.whileOldUnused.Done():
 		return context.Cause(s.whileOldUnused)
 
-	case <-silence.C:
+	case <-silence.Done():
+		if len(s.pull.msgs) > 0 {
+			return nil
+		}
+
 		// Two heartbeats are missing, so the requests count as lost. The next call sends new ones.
 		s.pull.unsubscribe()
 		return jetstream.ErrNoHeartbeat

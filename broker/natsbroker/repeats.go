@@ -23,13 +23,13 @@ func (p *Publisher) checkRepeats(ctx context.Context, call *publishCall) (again 
 
 		stream, known := streams[repeat.stream]
 		if !known {
-			asking, cancel := context.WithTimeout(ctx, streamsTimeout)
+			asking, cancel := withPatience(ctx, p.nc, streamsTimeout)
 			stream, _ = p.js.Stream(asking, repeat.stream) // if it fails, the repeat counts as confirmed
 			cancel()
 			streams[repeat.stream] = stream
 		}
 
-		if stream == nil || !wasDeleted(ctx, stream, repeat.sequence) {
+		if stream == nil || !p.wasDeleted(ctx, stream, repeat.sequence) {
 			call.errs[i] = nil
 			continue
 		}
@@ -46,7 +46,7 @@ var errOriginalDeleted = &mappedError{"the server dropped it as a repeat of a me
 
 // wasDeleted reports whether a purge or a limit deleted a message. It returns false unless
 // the stream has limits retention: other retentions delete acknowledged messages too.
-func wasDeleted(ctx context.Context, stream jetstream.Stream, sequence uint64) bool {
+func (p *Publisher) wasDeleted(ctx context.Context, stream jetstream.Stream, sequence uint64) bool {
 	info := stream.CachedInfo()
 	switch {
 	case info.Config.Retention != jetstream.LimitsPolicy:
@@ -58,7 +58,7 @@ func wasDeleted(ctx context.Context, stream jetstream.Stream, sequence uint64) b
 	}
 
 	// The stream has gaps, and the message may be in one of them.
-	ctx, cancel := context.WithTimeout(ctx, streamsTimeout)
+	ctx, cancel := withPatience(ctx, p.nc, streamsTimeout)
 	defer cancel()
 	_, err := stream.GetMsg(ctx, sequence)
 	return errors.Is(err, jetstream.ErrMsgNotFound)

@@ -251,7 +251,7 @@ func (s *Source) gotLastDelivery(now snapshot) bool {
 
 // reset sends the consumer back to its oldest unacknowledged message.
 func (s *Source) reset(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := withPatience(ctx, s.nc, callTimeout)
 	defer cancel()
 
 	// No snapshot may be taken meanwhile. The next one must be compared with a count of 0.

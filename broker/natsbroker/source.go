@@ -46,6 +46,9 @@ import (
 // answer on a connection that seems alive. A late Ack then sends nothing and returns ErrLost. The
 // claim makes the next delivery a duplicate.
 //
+// On a slow network, answers wait behind large messages. So the limits of time are extended for as
+// long as bytes move (link.go, patience.go).
+//
 // # A stop
 //
 // A worker that stops calls Receive no more, and settles its deliveries. Then Close (close.go) ends

@@ -98,7 +98,7 @@ func (p *Publisher) cachedStream(ctx context.Context, topic string) *knownStream
 		return known
 	}
 
-	asking, cancel := context.WithTimeout(ctx, streamsTimeout)
+	asking, cancel := withPatience(ctx, p.nc, streamsTimeout)
 	defer cancel()
 	stream, err := p.readStream(asking, topic)
 	if err != nil {
