@@ -100,3 +100,11 @@ func TestOneServerOfTwoIsDown(t *testing.T) {
 	c.Servers = []string{"mqtt://127.0.0.1:1", f.url}
 	f.newSource(c)
 }
+
+// mochi-mqtt 2.7.9 confirms a message with the code of its QoS.
+func TestAConfirmationWithTheCodeOfQoS1(t *testing.T) {
+	t.Parallel()
+	if err := publishProblem(&paho.PublishResponse{ReasonCode: 0x01}, nil); err != nil {
+		t.Error(err)
+	}
+}
