@@ -17,9 +17,9 @@ import (
 
 const (
 	checkInEvery = 10 * time.Second
-	// busyCheckInEvery holds while messages with ordering keys arrive, because a process that has
-	// just connected waits for the next check-in of the others.
-	busyCheckInEvery = time.Second
+	// busyCheckInEvery holds while other processes may be waiting for the next check-in: while
+	// messages with ordering keys arrive, and while the source is behind.
+	busyCheckInEvery = 250 * time.Millisecond
 	// lastCheckInWithin limits a check-in during a stop. Without it, the stop looks like a kill.
 	lastCheckInWithin = 2 * time.Second
 )
@@ -115,6 +115,7 @@ func (s *Source) checkInRegularly(ctx context.Context, w *watch) {
 
 	last := time.Now()
 	var deliveries uint64 // that were acknowledged at the last check-in
+	wasBehind := true
 	for {
 		select {
 		case <-ctx.Done():
@@ -122,7 +123,8 @@ func (s *Source) checkInRegularly(ctx context.Context, w *watch) {
 		case <-s.news:
 		case <-ticker.C:
 			s.mu.Lock()
-			isBusy := s.facts.isKeyed && s.deliveries != deliveries
+			hasKeyedNews := s.facts.isKeyed && s.deliveries != deliveries
+			isBusy := hasKeyedNews || (s.config.Group == "" && (wasBehind || s.isBehind()))
 			s.mu.Unlock()
 			if !isBusy && time.Since(last) < checkInEvery {
 				continue
@@ -133,12 +135,18 @@ func (s *Source) checkInRegularly(ctx context.Context, w *watch) {
 		if s.oldestUnhandled() == nil {
 			deliveries = s.deliveries
 		}
+		wasBehind = s.isBehind()
 		s.mu.Unlock()
 
 		// The worker itself reports a database that is unavailable.
 		last = time.Now()
-		if _, _, err := s.checkIn(ctx, w); err != nil && ctx.Err() == nil {
+		r, _, err := s.checkIn(ctx, w)
+		if err == nil && !s.connection().IsZero() {
+			wasBehind = r.Sessions[s.config.ClientID].Steady.IsZero()
+		}
+		if err != nil && ctx.Err() == nil {
 			s.config.Logger.Debug("the state of the MQTT session can't be stored", "client_id", s.config.ClientID, "error", err)
+			pause(ctx, s.config.Reconnect)
 		}
 		s.endStrays(ctx, w)
 	}
@@ -289,6 +297,9 @@ func (s *Source) doneUntil() time.Time {
 	}
 	return oldest.arrivedAt
 }
+
+// isBehind reports whether the server may hold messages that it has not sent yet. s.mu is held.
+func (s *Source) isBehind() bool { return s.facts.isSubscribed && s.doneUntil().IsZero() }
 
 // oldestUnhandled returns the first packet of the present connection that Ack has not marked, or
 // nil. s.mu is held.

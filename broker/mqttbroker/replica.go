@@ -13,7 +13,7 @@ import (
 
 const (
 	// askEvery is the pause between the check-ins of a process that waits for another one.
-	askEvery = 200 * time.Millisecond
+	askEvery = 100 * time.Millisecond
 	// longestFollow limits AwaitEarlier. Meanwhile the session fills up.
 	longestFollow = 30 * time.Second
 	// quietTime is how long the server must send nothing before a session counts as empty.
@@ -95,7 +95,7 @@ func (s *Source) AwaitEarlier(ctx context.Context) {
 
 // HandOver is for the worker, which calls it when it is asked to stop, and handles messages until
 // it returns. A member leaves its group if another process stays, and empties its session. Without
-// a group, it waits for the messages that the sessions of other running processes lack.
+// a group, it waits for the messages that the sessions of other running processes may lack.
 func (s *Source) HandOver(ctx context.Context) {
 	w := s.watch.Load()
 	if w == nil {

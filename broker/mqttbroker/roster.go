@@ -25,7 +25,7 @@ const (
 	// runsWithin is how long after its last check-in a process counts as running.
 	runsWithin = 3 * checkInEvery
 	// busyWithin is the same for a process that is known to get messages with ordering keys.
-	busyWithin = 3 * busyCheckInEvery
+	busyWithin = 3 * time.Second
 	// longestAbsence is how long messages may wait in a session without a process, before the
 	// other processes report them. A deploy or a restart takes less.
 	longestAbsence = 10 * time.Minute
@@ -66,6 +66,7 @@ type entry struct {
 	Since     time.Time `json:"since"`              // it has been subscribed without a break since then
 	Done      time.Time `json:"done,omitzero"`      // it has no unhandled message that was published before then
 	Connected time.Time `json:"connected,omitzero"` // when its process subscribed on its last connection
+	Steady    time.Time `json:"steady,omitzero"`    // it has kept up since then, so it was not full; zero while it is behind
 	Seen      time.Time `json:"seen,omitzero"`      // the last check-in of a connected process
 }
 
@@ -82,7 +83,7 @@ const (
 // A report is what a process brings to a check-in.
 type report struct {
 	clientID string
-	entry    // without Since, Seen and Excused
+	entry    // without Since, Steady, Seen and Excused
 	// isConnected says that the process has its subscription right now.
 	isConnected bool
 	// watched is for how long the process has had both the server and the database. Other
@@ -103,6 +104,10 @@ func (r *roster) checkIn(p report, now time.Time) {
 	own := p.entry
 	own.Since = previous.Since
 	own.Seen = previous.Seen
+	own.Steady = p.Done
+	if !p.Done.IsZero() && previous.Steady.After(p.Connected) {
+		own.Steady = previous.Steady
+	}
 	if p.isConnected {
 		own.Seen = now
 	}
@@ -241,11 +246,17 @@ func (r *roster) mayLeave(clientID string, now time.Time) bool {
 	})
 }
 
-// isNeeded reports whether a session has messages from before the session of another running process.
+// isNeeded reports whether a session may have messages that the running processes lack. Their
+// sessions may be newer. Or they may have been full, which a server doesn't tell.
 func (r *roster) isNeeded(clientID string, now time.Time) bool {
-	return r.canFillGap(r.Sessions[clientID]) && r.anyOther(clientID, func(other entry) bool {
+	own := r.Sessions[clientID]
+	fillsGap := r.canFillGap(own) && r.anyOther(clientID, func(other entry) bool {
 		return other.runs(now) && other.Since.After(r.Complete)
 	})
+
+	stays := func(other entry) bool { return other.State == running && other.runs(now) }
+	hasTheRest := func(other entry) bool { return stays(other) && !other.Steady.IsZero() && !other.Steady.After(own.Done) }
+	return fillsGap || (r.anyOther(clientID, stays) && !r.anyOther(clientID, hasTheRest))
 }
 
 // mustFollow reports whether a process that connected earlier may still have messages from before

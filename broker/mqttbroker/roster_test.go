@@ -17,6 +17,7 @@ type story struct {
 	group     string
 	now       time.Time
 	bookmark  string
+	behind    string             // the process that has a backlog
 	processes map[string]*report // those that run
 }
 
@@ -33,6 +34,9 @@ func (s *story) checkIn(id string) {
 	s.now = s.now.Add(time.Millisecond)
 	p := s.processes[id]
 	p.Done = s.now
+	if id == s.behind {
+		p.Done = time.Time{}
+	}
 	p.watched = s.now.Sub(p.Connected)
 
 	all, r := parseRosters(s.bookmark, "server")
@@ -232,6 +236,28 @@ func TestAMemberStaysIfTheOtherOneIsSilent(t *testing.T) {
 	if s.stop("a") {
 		t.Error("the member has left")
 	}
+}
+
+// The server may have dropped messages from the session of a replica that is behind.
+func TestAReplicaIsNeededUntilAnotherOneHasCaughtUp(t *testing.T) {
+	s := twoReplicas(t, "")
+	want := func(needed bool, when string) {
+		t.Helper()
+		if got := s.roster().isNeeded("a", s.now); got != needed {
+			t.Errorf("%s, the replica is needed: %v", when, got)
+		}
+	}
+	want(false, "while both keep up")
+
+	s.behind = "b"
+	s.pass(time.Minute)
+	want(true, "while the other one is behind")
+
+	s.behind = ""
+	s.checkIn("b")
+	want(true, "before it has handled what the other one may lack")
+	s.checkIn("a")
+	want(false, "after that")
 }
 
 func TestOnlyASessionOfOldCopiesIsOverdue(t *testing.T) {
