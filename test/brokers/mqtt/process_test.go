@@ -16,9 +16,13 @@ import (
 	"github.com/yekbar-go/yekbar/broker/mqttbroker"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
+	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 )
 
-func TestMain(m *testing.M) { os.Exit(brokersuite.Main(m, openURL)) }
+func TestMain(m *testing.M) {
+	subprocess.Role(billingRole, runBilling)
+	os.Exit(brokersuite.Main(m, openURL))
+}
 
 // A member is a source whose client ID no other process uses meanwhile.
 type member struct {
