@@ -17,7 +17,8 @@ func TestLimitOfAllBodiesTogether(t *testing.T) {
 		config Config
 		room   int64
 	}{
-		{Config{Format: GitHub}, 256 << 20}, {Config{Format: GitHub, MaxRequests: 1}, 75 << 20}, {Config{}, 256 << 20}, {Config{MaxBody: 10 << 20}, 0},
+		{Config{Format: GitHub}, 256 << 20}, {Config{Format: GitHub, MaxRequests: 1}, 75 << 20},
+		{Config{}, 64 << 20}, {Config{MaxRequests: 4}, 64 << 20}, {Config{MaxRequests: 1024}, 256 << 20}, {Config{MaxBody: 10 << 20}, 0},
 	} {
 		test.config.Topic, test.config.Unsigned = "t", "a test"
 		s, err := New(test.config)

@@ -154,8 +154,9 @@ type Config struct {
 	MaxBatch int
 	// MaxRequests is how many requests may be open at once, each with its body in
 	// memory; default 256. Further ones are answered 503. Unless MaxBody is set,
-	// all bodies together may have MaxRequests MiB; beyond that, requests are
-	// answered 503 as well.
+	// all bodies together may have MaxRequests/4 MiB, and at least 64 MiB; beyond
+	// that, requests are answered 503 as well. A body takes about four times its
+	// size in memory. GitHub repeats no request, so its bodies may have MaxRequests MiB.
 	MaxRequests int
 	// ReadTimeout is how long reading a body may take; default 10 s.
 	ReadTimeout time.Duration
