@@ -74,6 +74,13 @@
 // while it is busy or a person has paused it. It parks those that it can't apply within
 // their lease. A message stays in the worker until it is stored, even if the lease has ended.
 //
+// # Acknowledgements in order
+//
+// With some brokers, one old delivery holds up all later acknowledgements
+// (broker.Capabilities.AckInOrder). The worker parks such a delivery. If the broker would drop
+// messages meanwhile (broker.Windowed), the worker receives them all at once, and also stores
+// a message whose handler still runs.
+//
 // # Order
 //
 // With [ByKey], messages of one ordering key are handled one after the other.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -39,7 +40,7 @@ func databaseOutage(e *env) {
 	w.keepRunning(max(e.caps.Lease*5/2, time.Second))
 	// If the sender gives up, the worker keeps all messages until it can store them.
 	// It also takes all messages of a window.
-	_, hasWindow := yekbar.Find[broker.Windowed](e.sources[0])
+	hasWindow := abilities.OfSource(e.sources[0]).Windowed != nil
 	if s := w.worker.Stats(); (s.Held > prefetch && !e.caps.SenderGivesUp && !hasWindow) || s.Acked > 1 {
 		e.fail("during an outage of the database the worker has %d messages and has acknowledged %d; want at most %d, and 1 from before", s.Held, s.Acked, prefetch)
 	}

@@ -26,6 +26,16 @@ type receivedPacket struct {
 	*paho.Publish
 	arrivedAt time.Time
 	ackCalled bool // Ack has marked the packet, but its PUBACK may have to wait for earlier ones
+
+	receipt *receivedPacket // stands for it in the list of unacknowledged packets; nil with QoS 0
+}
+
+// makeReceipt returns the packet without its content, which need not wait for the PUBACK.
+func (p *receivedPacket) makeReceipt() *receivedPacket {
+	receipt := *p
+	receipt.Publish = &paho.Publish{PacketID: p.PacketID, QoS: p.QoS, Topic: p.Topic}
+	p.receipt = &receipt
+	return p.receipt
 }
 
 // connectionOf returns the connection of a client, and creates it for the client's first message.

@@ -62,7 +62,9 @@ func (d *delivery) settle(ctx context.Context, isAck bool) error {
 
 	d.settled = true
 	delete(s.held, d)
-	d.packet.ackCalled = isAck
+	if receipt := d.packet.receipt; receipt != nil {
+		receipt.ackCalled = isAck
+	}
 	return nil
 }
 

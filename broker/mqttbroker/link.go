@@ -23,6 +23,9 @@ type link struct {
 	wire     *adapter.Conn // below TLS
 	onRead   func()
 
+	beforeRead func() // may wait; nil for a publisher
+	closed     atomic.Bool
+
 	unconfirmedBytes atomic.Int64 // of a publisher's messages
 
 	// The client library holds the lock while it writes the parts of a packet.
@@ -60,11 +63,21 @@ func dial(ctx context.Context, config autopaho.ClientConfig, server *url.URL) (n
 // Read takes any bytes for the answer to a ping. On a slow network, the real answer waits behind
 // a large message, or behind many.
 func (l *link) Read(p []byte) (int, error) {
+	if l.beforeRead != nil {
+		l.beforeRead()
+	}
+
 	n, err := l.Conn.Read(p)
 	if n > 0 {
 		l.onRead()
 	}
 	return n, err
+}
+
+// Close also ends the wait of beforeRead.
+func (l *link) Close() error {
+	l.closed.Store(true)
+	return l.Conn.Close()
 }
 
 // Write joins the parts of a packet, which would each cost a system call. The first part is the

@@ -43,7 +43,7 @@ func parseSourceURL(rawURL string) (*brokerurl.URL, SourceConfig, error) {
 	if !u.Has("session_expiry") {
 		s.SessionExpiry = 0 // the default, for which the server may also grant less
 	}
-	if n := u.Int("receive_maximum", 128); n < 1 || n > math.MaxUint16 {
+	if n := u.Int("receive_maximum", defaultReceiveMaximum); n < 1 || n > math.MaxUint16 {
 		u.Bad("receive_maximum", "is %d: use 1 to 65535", n)
 	} else {
 		s.ReceiveMaximum = uint16(n)

@@ -40,7 +40,7 @@ func (s *Source) onPublish(received paho.PublishReceived) (handled bool, err err
 
 	default:
 		conn.packetIDs[packet.PacketID] = true
-		conn.unacknowledged = append(conn.unacknowledged, packet)
+		conn.unacknowledged = append(conn.unacknowledged, packet.makeReceipt())
 		conn.mostUnacknowledged = max(conn.mostUnacknowledged, len(conn.unacknowledged))
 	}
 	s.noteStray(received.Packet)
@@ -56,23 +56,9 @@ func (s *Source) onPublish(received paho.PublishReceived) (handled bool, err err
 	}
 	s.queue = append(s.queue, d)
 	s.queuedBytes += d.size()
-	s.warnOfFlood()
 
 	s.wake()
 	return true, nil
-}
-
-// warnOfFlood logs once if the queue has far more bytes than one Receive returns. s.mu is held.
-//
-// The source can only warn. MQTT has no limit in bytes, and the client must not stop reading. It
-// would miss the answers to its pings, and would go on handling messages after a takeover.
-func (s *Source) warnOfFlood() {
-	if s.loggedFlood || s.queuedBytes <= 4*broker.ReceiveBytes {
-		return
-	}
-	s.loggedFlood = true
-	s.config.Logger.Warn("the MQTT server has sent many bytes ahead, which wait in memory: lower receive_maximum. If there are more messages than that, the server ignores it or they have QoS 0",
-		"client_id", s.config.ClientID, "bytes", s.queuedBytes, "messages", len(s.queue), "receive_maximum", s.config.ReceiveMaximum)
 }
 
 // Receive waits for a message. Without a connection or a subscription it returns an
@@ -106,6 +92,7 @@ func (s *Source) takeQueued(ctx context.Context, limit int) ([]broker.Delivery, 
 		return nil, nil, err
 	}
 
+	wasFull := s.queueIsFull()
 	n := adapter.Fitting(s.queue, limit, (*delivery).size)
 	deliveries := make([]broker.Delivery, n)
 	for i, d := range s.queue[:n] {
@@ -119,6 +106,9 @@ func (s *Source) takeQueued(ctx context.Context, limit int) ([]broker.Delivery, 
 	s.queue = s.queue[n:]
 	if len(s.queue) == 0 {
 		s.queue = nil
+	}
+	if wasFull && !s.queueIsFull() {
+		s.wake()
 	}
 	return deliveries, s.changed, nil
 }

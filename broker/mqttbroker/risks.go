@@ -12,7 +12,7 @@ const qos0Lasts = 24 * time.Hour
 
 var (
 	fullSession = broker.Risk{
-		Text: "while a worker is down or behind, an MQTT server drops the messages above its limit for one session, and tells no subscriber. Mosquitto's default is 1000; the limit can't be read from here",
+		Text: "while a worker or its database is down, an MQTT server drops the messages above its limit for one session, and tells no subscriber. Mosquitto's default is 1000; the limit can't be read from here",
 		Mend: "set the limit (Mosquitto: max_queued_messages) above the number of messages that arrive during your longest outage",
 	}
 	producerWithQoS0 = broker.Risk{

@@ -95,7 +95,7 @@ func (b *bench) workerMemory(t *testing.B, of target) {
 	limit := podMiB
 	if of.server == servers.KindMosquitto {
 		limit = math.MaxInt
-		t.Log("NOT LIMITED: MQTT has no limit in bytes, and Mosquitto 2.0.11 sends its whole backlog")
+		t.Log("NOT LIMITED: with MQTT the worker also parks the backlog, which needs copies")
 	}
 	if !of.live {
 		s, err := of.open(ctx, c.Server, c.Subscription)
