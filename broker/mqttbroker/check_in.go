@@ -291,7 +291,7 @@ func (s *Source) doneUntil() time.Time {
 		return time.Now()
 	}
 
-	serverMayHaveMore := len(s.conn.unacknowledged) > int(s.config.ReceiveMaximum)/2
+	serverMayHaveMore := len(s.conn.unacknowledged) > s.window()/2 || s.queueIsFull()
 	if serverMayHaveMore || oldest.arrivedAt.Before(s.facts.subscribedAt) {
 		return time.Time{}
 	}

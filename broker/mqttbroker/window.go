@@ -34,7 +34,11 @@ const (
 func (s *Source) Window() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	return s.window()
+}
 
+// window is Window for a caller that holds s.mu.
+func (s *Source) window() int {
 	if s.conn != nil && s.serverMaximum > 0 && s.conn.mostUnacknowledged == s.serverMaximum {
 		return s.serverMaximum
 	}
