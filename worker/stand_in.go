@@ -274,7 +274,11 @@ func (w *Worker) endDueStandIn(ctx context.Context, j *job) (result jobResult, d
 	}
 
 	// A stand-in can wait behind a dead letter for longer than the claim of its message is kept.
-	if watermark, _, known := w.window.Now(); known && j.parked.At.Before(watermark) {
+	mayBePruned, err := w.claimMayBePruned(ctx, j.parked)
+	if err != nil {
+		return w.notRecorded(j, "read whether an old message was applied", err), true
+	}
+	if mayBePruned {
 		why := fmt.Errorf("yekbar/worker: message %q may have been applied, and its claim deleted since", own.MessageID)
 		return w.setAside(ctx, j, yekbar.ReasonBeyond, why, j.failures), true
 	}
@@ -300,6 +304,24 @@ func (w *Worker) endDueStandIn(ctx context.Context, j *job) (result jobResult, d
 	default:
 		return w.notRecorded(j, "end the stand-in of a message", err), true
 	}
+}
+
+// claimMayBePruned reports whether the claim of a stand-in's message may have been deleted.
+func (w *Worker) claimMayBePruned(ctx context.Context, standIn *yekbar.HeldMessage) (bool, error) {
+	retention := w.consumer.Retention()
+	if retention == yekbar.KeepForever {
+		return false, nil
+	}
+
+	ctx, cancel := request.Detached(ctx)
+	defer cancel()
+	if err := w.window.Advance(ctx); err != nil {
+		return false, err
+	}
+
+	// The stand-in may be that of a late copy. mayBeTooOld lets a copy pass for half the retention.
+	earliestClaim := standIn.At.Add(-retention / 2)
+	return earliestClaim.Before(w.window.Watermark()), nil
 }
 
 func isConflict(err error) bool { return errors.As(err, new(*yekbar.ConflictError)) }
