@@ -153,7 +153,8 @@ func (q *queue) makeOverdue(j *job) []*job {
 // markOverdue ends the wait of those jobs that can be overdue. It needs the queue's lock.
 func markOverdue(jobs []*job) {
 	for _, j := range jobs {
-		if j.mayBeOverdue() && !j.isOverdue() {
+		// isOverdue would not do here, because an attempt may make the job ordinary at any moment.
+		if j.mayBeOverdue() && !channel.IsClosed(j.overdue) {
 			close(j.overdue)
 		}
 	}

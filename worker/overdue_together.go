@@ -96,8 +96,10 @@ func (a *attempt) chooseToPark() (jobs, wanted []*job) {
 			continue
 		}
 
-		// An overdue job without an ID becomes a dead letter. It needn't, if the broker can wait.
-		if j.id() == "" && !a.w.sourceCannotWait() {
+		// An overdue job without an ID becomes a dead letter, and a suspect loses the count of its
+		// crashes. Neither is needed if the broker can wait.
+		parkingHarms := j.id() == "" || j.suspicion.IsSuspect()
+		if parkingHarms && !a.w.sourceCannotWait() {
 			j.becomeOrdinary()
 			continue
 		}
@@ -128,7 +130,7 @@ func (a *attempt) parkAll(jobs []*job) (map[*job]yekbar.Claimed, error) {
 	w := a.w
 	messages := make([]*yekbar.HeldMessage, len(jobs))
 	for i, j := range jobs {
-		messages[i] = w.parkedMessage(j, w.reasonToPark(j), 0)
+		messages[i] = w.parkedMessage(j, w.reasonToPark(j), j.pauseLeft())
 		if j.standIn != nil {
 			j.standIn.disguise(messages[i])
 		}

@@ -433,6 +433,35 @@ func TestASlowKeyDoesNotHoldUpAcknowledgements(t *testing.T) {
 	})
 }
 
+func TestAnOverdueMessageKeepsItsPause(t *testing.T) {
+	for _, window := range []int{0, 128} {
+		synctest.Test(t, func(t *testing.T) {
+			const pause = 4 * time.Second // too short for the worker to park the message at once
+
+			var failedAt time.Time
+			s := newSession(t, window, withoutKeys)
+			s.trouble = func(n, call int) error {
+				switch {
+				case n != 1:
+					return nil
+				case call == 1:
+					failedAt = time.Now()
+					return yekbar.RetryAfter(errors.New("the provider is busy"), pause)
+				case time.Since(failedAt) < pause:
+					t.Errorf("with a window of %d, the message runs again after %v, want %v", window, time.Since(failedAt), pause)
+				}
+				return nil
+			}
+
+			s.start().offer(250, 6*time.Second)
+			s.wantAllApplied()
+			if s.worker.Stats().Parked == 0 {
+				t.Errorf("with a window of %d, the message was not parked", window)
+			}
+		})
+	}
+}
+
 func TestAStoppingWorkerParksTheLineOfASlowKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := slowKeySession(t)
