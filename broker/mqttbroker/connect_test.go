@@ -21,3 +21,14 @@ func TestASourceDeclinesNoProblemInformation(t *testing.T) {
 	})
 	f.newSource(f.config(&log{}))
 }
+
+// mochi-mqtt refuses a request with the packet identifier of a message that waits in the session.
+func TestASourceStartsAlthoughIdentifiersAreInUse(t *testing.T) {
+	t.Parallel()
+	f := startFake(t, func(_ *client, _, answer *packets.ControlPacket) {
+		if a, ok := answer.Content.(*packets.Suback); ok && a.PacketID <= 10 {
+			a.Reasons[0] = packets.SubackPacketIdentifierinuse
+		}
+	})
+	f.newSource(f.config(&log{}))
+}

@@ -151,7 +151,7 @@ func (s *Source) unsubscribe(ctx context.Context, filters []string) (ended []str
 // unsubscribe returns those of the subscriptions that the session had. It goes on after a refusal.
 func unsubscribe(ctx context.Context, client *autopaho.ConnectionManager, filters []string) (ended []string, refusal error) {
 	for some := range slices.Chunk(filters, filtersAtOnce) {
-		ack, err := client.Unsubscribe(ctx, &paho.Unsubscribe{Topics: some})
+		ack, err := sendUnsubscribe(ctx, client, &paho.Unsubscribe{Topics: some})
 		if ack == nil {
 			return ended, err
 		}

@@ -86,7 +86,7 @@ func (s *Source) subscribeToProbes(ctx context.Context) error {
 	for _, filter := range probeFilters {
 		packet.Subscriptions = append(packet.Subscriptions, paho.SubscribeOptions{Topic: filter, QoS: 1})
 	}
-	_, err := s.client.Subscribe(ctx, packet)
+	_, err := sendSubscribe(ctx, s.client, packet)
 	return err
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -125,7 +126,7 @@ func (s *Source) noteNewSession(present bool) {
 func (s *Source) subscribe(ctx context.Context, client *autopaho.ConnectionManager, withID bool) {
 	packet := s.config.subscribePacket(withID)
 	for {
-		ack, err := client.Subscribe(ctx, packet)
+		ack, err := sendSubscribe(ctx, client, packet)
 		result, err := subscribeMeaning(ack, err)
 		if ctx.Err() != nil {
 			return
@@ -155,6 +156,29 @@ func (s *Source) subscribe(ctx context.Context, client *autopaho.ConnectionManag
 			return
 		}
 	}
+}
+
+// sendSubscribe repeats a request whose packet identifier the server refuses, each time with the
+// next one. mochi-mqtt refuses the identifiers of its own unacknowledged messages.
+func sendSubscribe(ctx context.Context, client *autopaho.ConnectionManager, packet *paho.Subscribe) (ack *paho.Suback, err error) {
+	for range math.MaxUint16 {
+		ack, err = client.Subscribe(ctx, packet)
+		if ack == nil || !slices.Contains(ack.Reasons, codeIdentifierInUse) {
+			break
+		}
+	}
+	return ack, err
+}
+
+// sendUnsubscribe is like sendSubscribe.
+func sendUnsubscribe(ctx context.Context, client *autopaho.ConnectionManager, packet *paho.Unsubscribe) (ack *paho.Unsuback, err error) {
+	for range math.MaxUint16 {
+		ack, err = client.Unsubscribe(ctx, packet)
+		if ack == nil || !slices.Contains(ack.Reasons, codeIdentifierInUse) {
+			break
+		}
+	}
+	return ack, err
 }
 
 func (c *SourceConfig) subscribePacket(withID bool) *paho.Subscribe {
