@@ -21,14 +21,16 @@ type Publisher struct {
 	// it. attributes has the ID, the other fields and the headers, for [Decode]. If the
 	// broker drops duplicates by an ID, give it adapter.RepeatID(m), and not m.ID.
 	//
-	// An error counts as an outage, so the relay waits and makes no message dead. If the
-	// message is the cause, use yekbar.Permanent, or wrap broker.ErrUnroutable or
-	// broker.ErrTooLarge.
+	// An error counts as an outage, so the relay waits. It counts attempts only for a message
+	// that keeps failing while others of its topic pass. If the message is the cause, use
+	// yekbar.Permanent, or wrap broker.ErrUnroutable or broker.ErrTooLarge. If it may be,
+	// because the broker has hung up on it, wrap broker.ErrHungUp.
 	Send func(ctx context.Context, m *yekbar.Message, attributes map[string]string) error
 	// Concurrency is how many calls of Send run at the same time. Messages of one ordering
 	// key are sent one after the other. Default: 16.
 	Concurrency int
 	// Timeout ends the context of Send, because many clients retry without end. Default: 10 s.
+	// A large message gets more time: see adapter.TransferTime.
 	Timeout time.Duration
 	// MaxPayload is the largest payload in bytes. Leave room for the attributes.
 	// Default: unknown.
@@ -97,10 +99,11 @@ func (p *Publisher) send(ctx context.Context, m *yekbar.Message) error {
 		return ctx.Err()
 	}
 
-	sending, cancel := context.WithTimeout(ctx, cmp.Or(p.Timeout, 10*time.Second))
+	limit := cmp.Or(p.Timeout, 10*time.Second) + adapter.TransferTime(len(m.Payload))
+	sending, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	err = guard(func() (err error) {
-		call := hang.Call{Name: "push.Publisher.Send", Message: m.ID, Limit: p.Timeout}
+		call := hang.Call{Name: "push.Publisher.Send", Message: m.ID, Limit: limit}
 		p.hangs.Run(call, func() { err = p.Send(sending, m, attributes) })
 		return err
 	})

@@ -12,9 +12,14 @@ import (
 	"time"
 )
 
-// writeChunk is how many bytes one system call writes at most, so that the count of written bytes
-// follows a large write.
-const writeChunk = 256 << 10
+const (
+	// writeChunk is how many bytes one system call writes at most, so that the count of written bytes
+	// follows a large write.
+	writeChunk = 256 << 10
+
+	// windowStep is how many bytes a slow reader may take from its kernel before that asks for more.
+	windowStep = 256 << 10
+)
 
 // A Conn is a connection on which bytes that move are a sign of life. Client libraries set one
 // deadline for a whole request or answer, which a large message on a slow link never meets. On a
@@ -145,25 +150,26 @@ func (c *Conn) LastSent(unanswered int) time.Time {
 // lastSent is LastSent for a caller that holds c.mu.
 func (c *Conn) lastSent(unanswered int, now time.Time) time.Time {
 	queued := queuedBytes(c.Conn)
-	allowed := TransferTime(max(unanswered, queued))
-	if allowed == 0 {
+	unanswered = max(unanswered, queued)
+	if unanswered <= smallTransfer {
 		return time.Time{}
 	}
 
-	// As long as the kernel has bytes to send, it shows whether they move.
+	// As long as the kernel has bytes to send, it shows whether they move. After that, only the
+	// request's size says when they have arrived.
+	until := c.requestAt.Add(TransferTime(unanswered))
 	if queued > 0 {
 		if delivered := c.written - int64(queued); delivered != c.delivered {
 			c.delivered = delivered
 			c.movedAt = now
 		}
-		return c.movedAt
+		until = c.movedAt.Add(TransferTime(min(unanswered, windowStep)))
 	}
 
-	arrival := c.requestAt.Add(allowed)
-	if arrival.After(now) {
+	if until.After(now) {
 		return now
 	}
-	return later(arrival, c.movedAt)
+	return later(until, c.movedAt)
 }
 
 // HungUp reports whether the other side has ended the connection.

@@ -80,6 +80,9 @@ func TestALargeRequestThatIsStuckFails(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux is asked whether bytes move")
 	}
+	if testing.Short() {
+		t.Skip("a long test: a slow reader gets half a minute")
+	}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -90,7 +93,7 @@ func TestALargeRequestThatIsStuckFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer socket.Close()
-	defer time.AfterFunc(time.Minute, func() { socket.Close() }).Stop()
+	defer time.AfterFunc(3*time.Minute, func() { socket.Close() }).Stop()
 
 	conn := adapter.NewConn(socket)
 	if err := conn.SetWriteDeadline(time.Now().Add(100 * time.Millisecond)); err != nil {

@@ -241,7 +241,7 @@ func connectOptions(u *brokerurl.URL) ([]kgo.Opt, error) {
 
 	var options []kgo.Opt
 	if tlsConfig != nil {
-		options = append(options, kgo.DialTLSConfig(tlsConfig))
+		options = append(options, dialTLS(tlsConfig))
 	}
 
 	switch {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -18,9 +19,10 @@ import (
 // Having the client forget the topic would not be safe. It would number its batches from the
 // start. The broker could then take a batch for a repetition, and confirm it without storing it.
 type sender struct {
-	client *kgo.Client
-	close  func()         // closes client, once
-	calls  sync.WaitGroup // running calls of send
+	client  *kgo.Client
+	close   func()         // closes client, once
+	calls   sync.WaitGroup // running calls of send
+	hangUps hangUpWatch
 
 	mu     sync.Mutex
 	limits map[string]int // by topic: the limit that the client uses
@@ -46,6 +48,7 @@ func (p *Publisher) newSender() (*sender, error) {
 		kgo.AllowIdempotentProduceCancellation(),
 		kgo.UnknownTopicRetries(1),
 		kgo.BrokerMaxWriteBytes(1 << 30),
+		kgo.WithHooks(&s.hangUps),
 	}, p.config.Options...)
 
 	client, err := connect(p.config.Brokers, options)
@@ -84,6 +87,7 @@ func (p *Publisher) send(ctx context.Context, records []*kgo.Record, indexes []i
 	})
 	defer stopAbort()
 
+	began := time.Now()
 	var unanswered sync.WaitGroup
 	for _, i := range indexes {
 		// The client library changes the record, which may have to be sent again. So it gets a copy.
@@ -100,6 +104,7 @@ func (p *Publisher) send(ctx context.Context, records []*kgo.Record, indexes []i
 	}
 
 	unanswered.Wait()
+	s.markHangUps(ctx, began, indexes, errs)
 	return s
 }
 

@@ -22,8 +22,8 @@ const (
 	connectTimeout = 10 * time.Second
 	// callTimeout limits a call that the server must answer.
 	callTimeout = 5 * time.Second
-	// writeTimeout limits one write: a server that is short of memory or disk space
-	// stops reading from publishers.
+	// writeTimeout limits a write whose bytes don't move: a server that is short of
+	// memory or disk space stops reading from publishers.
 	writeTimeout = 10 * time.Second
 	// defaultHeartbeat is shorter than the 60 s that the server proposes, so that a
 	// dead connection is noticed soon.
@@ -87,7 +87,7 @@ func (c *ConnectionConfig) setDefaults() {
 // recovery is not used, because it would use old delivery tags on a new channel.
 type connection struct {
 	client       *amqp.Connection
-	socket       net.Conn
+	socket       *adapter.Conn
 	tlsName      string // "" without TLS
 	major, minor int    // 0, 0 if unknown
 	patch        int
@@ -156,8 +156,8 @@ func connectTo(ctx context.Context, c *ConnectionConfig, host string) (*connecti
 	stopCutting := context.AfterFunc(ctx, func() { socket.Close() })
 	defer stopCutting()
 
-	conn := &connection{socket: socket, lost: make(chan struct{})}
-	var transport net.Conn = &deadlineConn{socket}
+	conn := &connection{socket: adapter.NewConn(socket), lost: make(chan struct{})}
+	var transport net.Conn = &deadlineConn{conn.socket}
 	var alert atomic.Pointer[net.OpError]
 	if c.TLS != nil {
 		tlsConfig := c.TLS.Clone()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/adapter"
 )
 
 // fullPause is how long to wait before publishing to a full queue or server again.
@@ -197,7 +198,18 @@ func (ch *publisherChannel) stalledFor(limit time.Duration) bool {
 	// A caller's own timeout may equal limit, and it starts before the message is sent. So that
 	// call gives up a little too early. With the margin, the next call finds the channel stalled.
 	const margin = time.Second
-	return len(ch.pending) > 0 && time.Since(ch.waitingSince) > limit-margin
+	overdue := time.Since(ch.waitingSince) - (limit - margin)
+	if len(ch.pending) == 0 || overdue <= 0 {
+		return false
+	}
+
+	// A large message may still be on its way.
+	for _, pending := range ch.pending {
+		if overdue <= adapter.TransferTime(len(pending.message.Body)) {
+			return false
+		}
+	}
+	return true
 }
 
 // close closes the channel. ch may be nil.
@@ -230,6 +242,19 @@ func (ch *publisherChannel) lossError() error {
 		return ch.lossCause
 	}
 	return fmt.Errorf("%w: the channel is gone", broker.ErrOutage)
+}
+
+// unconfirmedError is lossError for a message that was sent. It may be the reason why the server
+// has ended the connection.
+func (ch *publisherChannel) unconfirmedError() error {
+	err := ch.lossError()
+
+	code := replyCode(err)
+	withoutAWord := code == 0 && ch.conn.socket.HungUp()
+	if withoutAWord || code == amqp.FrameError || code == amqp.InternalError {
+		return fmt.Errorf("%w: %w", broker.ErrHungUp, err)
+	}
+	return err
 }
 
 // timeoutError says that the server didn't confirm in time. The messages of a call share the
@@ -281,12 +306,14 @@ func (ch *publisherChannel) send(ctx context.Context, exchange, key string, m *a
 	// Without mandatory, the server would drop an unroutable message and only confirm it.
 	const mandatory, immediate = true, false
 	if err := ch.client.Publish(exchange, key, mandatory, immediate, *m); err != nil {
+		if errors.Is(err, amqp.ErrClosed) {
+			return nil, ch.lossError()
+		}
+
 		// A part of the message may have been sent. The server would read the next message as
 		// its rest.
-		if !errors.Is(err, amqp.ErrClosed) {
-			ch.conn.cut()
-		}
-		return nil, ch.lossError()
+		ch.conn.cut()
+		return nil, ch.unconfirmedError()
 	}
 	return pending, nil
 }
@@ -309,7 +336,7 @@ func (ch *publisherChannel) waitForConfirmation(ctx context.Context, pending *pe
 	select {
 	case <-pending.done:
 	case <-ch.lost:
-		err = ch.lossError()
+		err = ch.unconfirmedError()
 	case <-ctx.Done():
 		err = context.Cause(ctx)
 	case <-timeout.C:

@@ -170,6 +170,7 @@ func open(u *brokerurl.URL, validate func() error) (*redis.Client, error) {
 		CredentialsProvider: func() (user, password string) { return credentials(u) },
 		DB:                  db,
 		TLSConfig:           tlsConfig,
+		Dialer:              dialer(timeout, tlsConfig),
 		DialTimeout:         timeout,
 		ReadTimeout:         timeout,
 		WriteTimeout:        timeout,

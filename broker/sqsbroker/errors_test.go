@@ -65,6 +65,7 @@ var answers = []struct {
 	{400, `{"__type":"com.amazonaws.sqs#QueueDoesNotExist"}`, "com.amazonaws.sqs#QueueDoesNotExist;Sender", [4]string{"count", "wait", "wait", "unroutable"}}, // ElasticMQ
 	{400, `{"__type":"com.amazonaws.sqs#InvalidMessageContents"}`, "", [4]string{"count", "count", "count", "refuse"}},
 	{400, `{"__type":"com.amazonaws.sqs#BatchRequestTooLong"}`, "AWS.SimpleQueueService.BatchRequestTooLong;Sender", [4]string{"count", "count", "count", "too large"}},
+	{413, "<html>Too Large</html>", "", [4]string{"count", "count", "count", "too large"}}, // from a proxy
 	{400, `{"__type":"com.amazonaws.sqs#UnsupportedOperation"}`, "", [4]string{"count", "count", "count", "count"}},
 	{400, `{"__type":"InvalidParameterValue"}`, "", [4]string{"count", "count", "count", "count"}},
 	{400, `{"__type":"SomethingWrong"}`, "", [4]string{"count", "count", "count", "count"}},
