@@ -1,11 +1,17 @@
 package redis_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 
+	"github.com/redis/go-redis/v9"
+
+	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
@@ -42,5 +48,40 @@ func TestAPublisherNeedsALogOrAReplica(t *testing.T) {
 			return fmt.Errorf("without its replica, OpenPublisher returned %q; want an outage", fmt.Sprint(err))
 		}
 		return nil
+	})
+}
+
+func TestAPublisherThatStartsInAnOutageChecksTheLogLater(t *testing.T) {
+	t.Parallel()
+	server := servers.StartRedis(t, servers.Options{Settings: map[string]string{"appendonly": "no"}}).URL()
+	var isUp atomic.Bool
+	client := redis.NewClient(&redis.Options{
+		Addr:          strings.TrimPrefix(server, "redis://"),
+		MaxRetries:    -1,
+		DialerRetries: 1,
+		Dialer: func(ctx context.Context, network, address string) (net.Conn, error) {
+			if !isUp.Load() {
+				return nil, errors.New("the server is down")
+			}
+			return new(net.Dialer).DialContext(ctx, network, address)
+		},
+	})
+	defer client.Close()
+
+	p, err := redisbroker.NewPublisher(t.Context(), client, redisbroker.PublisherConfig{MaxSize: 1 << 20, CreateStreams: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	isUp.Store(true)
+
+	await.Success(t, func() error {
+		err := p.Publish(t.Context(), []*yekbar.Message{{ID: "1", Topic: "orders"}})
+		if err == nil {
+			t.Fatal("the message was published")
+		}
+		if errors.Is(err, broker.ErrOutage) && strings.Contains(err.Error(), "CONFIG SET appendonly yes") {
+			return nil
+		}
+		return err
 	})
 }
