@@ -25,7 +25,8 @@ type Config struct {
 	System string
 	// Template replaces a topic in metrics and in the names of spans. Set it if topics
 	// contain IDs or names: for "users.ann", return "users.{name}". Default: the topic,
-	// with "{id}" for each e-mail address, UUID, and word with two or more digits.
+	// with "{id}" for each e-mail address, UUID, and word with a digit, except versions and words
+	// such as "k8s".
 	Template func(topic string) string
 	// MaxTopics is how many different topics are reported for each consumer, and for the
 	// outbox, after Template. Further ones are reported as "_OTHER", and so is a topic

@@ -64,7 +64,7 @@ func TestEachMessageOfABatchKeepsItsTrace(t *testing.T) {
 	r, store := record(otelyekbar.Config{}), memstore.New()
 	box := must(outbox.New(store, outbox.Config{OnAdd: r.OnAdd}))
 	consumer := must(yekbar.NewConsumer("inventory", store, func(ctx context.Context, tx *memstore.Tx, m *yekbar.Message) error {
-		next := &yekbar.Message{Topic: "taken." + m.ID}
+		next := &yekbar.Message{Topic: "taken.v" + m.ID}
 		err := box.Add(ctx, tx, next)
 		if next.Header != nil {
 			t.Error("Add has changed the caller's headers")
@@ -77,7 +77,7 @@ func TestEachMessageOfABatchKeepsItsTrace(t *testing.T) {
 		names[strings.TrimLeft(s.SpanContext().TraceID().String(), "0")] += s.Name() + ";"
 		links += len(s.Links())
 	}
-	if names["1"] != "create taken.1;process orders;" || names["2"] != "create taken.2;process orders;" || len(names) != 3 || links != 4 {
+	if names["1"] != "create taken.v1;process orders;" || names["2"] != "create taken.v2;process orders;" || len(names) != 3 || links != 4 {
 		t.Errorf("the traces are %v with %d links; want one for each message, linked both ways with that of the batch", names, links)
 	}
 }

@@ -28,8 +28,8 @@ var (
 	// candidate matches an e-mail address, a UUID or a MAC address, or else a word. An
 	// address may have dots, so it takes all of a NATS subject.
 	candidate = regexp.MustCompile(`[^/:\s]+(?:@|%40)[^/:\s]+|[[:xdigit:]]{2,}(?:[-:][[:xdigit:]]{2,}){4,}|[\pL\pN]+`)
-	// notID matches a word with at most one digit, or a version.
-	notID = regexp.MustCompile(`^(?:\pL*\pN?\pL*|[vV]\d\d?(?:(?:alpha|beta)\d)?)$`)
+	// notID matches a word without digits, one such as "k8s", a version, or a word that ends with one.
+	notID = regexp.MustCompile(`^(?:\pL+|\p{Ll}+\pN\p{Ll}+|v\d\d?(?:(?:alpha|beta)\d)?|V\d\d?|\pL*\p{Ll}V\d)$`)
 )
 
 // withoutIDs replaces what looks like an ID by "{id}".

@@ -73,8 +73,11 @@ func TestIDsInTopicsBecomeNoLabels(t *testing.T) {
 		"سفارش.۱۰۱۷":                                     "سفارش.{id}",
 		"a\x1b[m\n\u202e\xff":                            "a?[m???",
 		strings.Repeat("x", 256):                         "_OTHER",
+		"chargers/C7/events":                             "chargers/{id}/events",
+		"tills/till7/7b":                                 "tills/{id}/{id}",
+		"orders.7":                                       "orders.{id}",
 		// These have no ID.
-		"orders.placed": "", "shop.v2.OrderPlacedV3": "", "k8s/v1beta1/s3": "", "orders.7": "", "POST /v10/users/@me/{id}": "",
+		"orders.placed": "", "shop.v2.OrderPlacedV3": "", "k8s/v1beta1/b2b": "", "POST /v10/users/@me/{id}": "",
 	} {
 		if want == "" {
 			want = topic
