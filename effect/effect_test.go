@@ -430,6 +430,18 @@ func TestPlan(t *testing.T) {
 	}
 }
 
+func TestPlanRefusesAKeyPastItsLimit(t *testing.T) {
+	l, b := newLab(t), &bank{}
+	e := l.effect(b.charge, nil, effect.Config{})
+	m := order("o1")
+	m.OrderingKey = strings.Repeat("k", 64<<10+1)
+
+	err := l.store.InTx(t.Context(), func(ctx context.Context, tx tx) error { return e.Plan(ctx, tx, m) })
+	if err == nil || !strings.Contains(err.Error(), "65537 bytes") {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}
+
 // A handler that runs again plans the same effects.
 func TestPlanInHandlerThatRunsAgain(t *testing.T) {
 	l, b := newLab(t), &bank{}
