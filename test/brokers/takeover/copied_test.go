@@ -1,12 +1,15 @@
 package takeover
 
 import (
+	"encoding/json"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
@@ -227,6 +230,33 @@ func TestARecoveryGoesBackOnlyToTheMove(t *testing.T) {
 	}
 }
 
+// mirrorRecipe returns the manual's settings for MirrorMaker, with the site's names.
+func (s *kafkaSite) mirrorRecipe() map[string]string {
+	page := string(must.Get(os.ReadFile("../../../docs/reference/kafka.md")))
+	_, recipe, _ := strings.Cut(page, "it needs these settings:\n\n")
+	recipe, _, _ = strings.Cut(recipe, "\n\n")
+
+	settings := map[string]string{}
+	for line := range strings.Lines(recipe) {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), " = ")
+		settings[name] = value
+	}
+	settings["old->new.topics"] = s.orders
+	settings["old->new.groups"] = s.group
+	return settings
+}
+
+// abortAnOrder sends an order in a transaction, and aborts that.
+func (s *kafkaSite) abortAnOrder() {
+	client := must.Get(kgo.NewClient(kgo.SeedBrokers(s.address), kgo.TransactionalID(s.group), kgo.DisableClientMetrics()))
+	defer client.Close()
+
+	value := must.Get(json.Marshal(order{"aborted", "ada", 1}))
+	must.Succeed(s, client.BeginTransaction())
+	must.Succeed(s, client.ProduceSync(s.Context(), &kgo.Record{Topic: s.orders, Value: value}).FirstErr())
+	must.Succeed(s, client.EndTransaction(s.Context(), kgo.TryAbort))
+}
+
 // TestAMoveWithMirrorMaker follows the steps of docs/reference/kafka.md.
 func TestAMoveWithMirrorMaker(t *testing.T) {
 	servers.Long(t)
@@ -236,23 +266,22 @@ func TestAMoveWithMirrorMaker(t *testing.T) {
 	s.send(0, 120, 0)
 	s.commit(100)
 	s.runUntil(s.takingOver(""), 20)
+	s.abortAnOrder()
 	s.send(0, 10, 0)
 	original, want := s.offset(), s.mirrored(120)
 
-	mirror := servers.StartMirrorMaker(t, from, to, map[string]string{
-		"old->new.enabled":           "true",
-		"old->new.topics":            s.orders,
-		"old->new.groups":            s.group,
-		"replication.policy.class":   "org.apache.kafka.connect.mirror.IdentityReplicationPolicy",
-		"sync.group.offsets.enabled": "true",
-	})
+	mirror := servers.StartMirrorMaker(t, from, to, s.mirrorRecipe())
 	s.address = strings.TrimPrefix(to, "kafka://")
 	s.connect()
 	await.True(t, 3*patience, "the copy of the messages and the offset", func() bool {
 		ends, _ := s.admin.ListEndOffsets(t.Context(), s.orders) // the topic may not exist yet
-		return ends[s.orders][0].Offset == 130 && s.offset().At > 0
+		return ends[s.orders][0].Offset >= 130 && s.offset().At > 0
 	})
 	must.Succeed(t, mirror.Stop())
+
+	if end := must.Get(s.admin.ListEndOffsets(t.Context(), s.orders))[s.orders][0].Offset; end != 130 {
+		t.Fatalf("the copy has %d messages, want the 130 that were not aborted", end)
+	}
 
 	// The translated offset may be lower than the exact one.
 	got := s.offset()
