@@ -24,6 +24,7 @@ func connect(brokers []string, options []kgo.Opt) (*kgo.Client, error) {
 		kgo.DialTimeout(dialTimeout),
 		kgo.MetadataMinAge(500 * time.Millisecond),
 		kgo.DisableClientMetrics(),
+		kgo.MaxDecompressBatchBytes(maxBatchBytes),
 		// A broker that is restarting closes new connections at once.
 		kgo.AlwaysRetryEOF(),
 		// The library's own pauses grow to 5 s, and several follow each other after an outage.

@@ -48,7 +48,8 @@
 //
 // Partitions and topics take turns, so that one backlog holds up no other messages. All
 // consumer groups of a process together fetch about 64 MiB ahead, counted after
-// decompression. Each source also needs the memory for one whole batch of a producer.
+// decompression. Each source also needs the memory for one whole batch of a producer. A
+// batch above 32 MiB ends the source, unless Options has a larger kgo.MaxDecompressBatchBytes.
 //
 // # Rebalances
 //

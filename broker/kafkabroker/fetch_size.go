@@ -3,6 +3,7 @@ package kafkabroker
 import (
 	"errors"
 	"sync"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -13,6 +14,10 @@ import (
 // before that batch, and fetches the rest again. It reports the error only if there are none.
 var errNoRoom = errors.New("the fetch has used up its memory")
 
+// errRefusalDelayed stands for kgo.ErrMaxDecompress while earlier messages may be unfinished. The
+// client library treats it like errNoRoom.
+var errRefusalDelayed = errors.New("a batch is too large")
+
 // A fetchSizer limits the memory of the fetches that the client library holds. The library
 // decompresses a whole fetch as soon as it arrives.
 type fetchSizer struct {
@@ -22,18 +27,11 @@ type fetchSizer struct {
 	// decompressing lets one batch pass at a time, because its size is known only afterwards.
 	decompressing sync.Mutex
 	decompressor  kgo.Decompressor
+
+	delaysRefusal atomic.Bool // see Source.noteLargeBatch
 }
 
 var _ kgo.HookFetchBatchRead = (*fetchSizer)(nil)
-
-// decompressorOf returns the decompressor of a client. Unlike kgo.DefaultDecompressor, it
-// follows the user's options, and refuses batches above 1 GiB.
-func decompressorOf(client *kgo.Client) kgo.Decompressor {
-	if d, ok := client.OptValue(kgo.WithDecompressor).(kgo.Decompressor); ok {
-		return d
-	}
-	return kgo.DefaultDecompressor()
-}
 
 func newFetchSizer(d kgo.Decompressor) *fetchSizer {
 	return &fetchSizer{meter: turns.NewMeter(&processBudget), decompressor: d}
@@ -69,6 +67,9 @@ func (z *fetchSizer) Decompress(batch []byte, codec kgo.CompressionCodecType) ([
 
 	records, err := z.decompressor.Decompress(batch, codec)
 	z.meter.Decompressed(len(records))
+	if errors.Is(err, kgo.ErrMaxDecompress) && z.delaysRefusal.Load() {
+		return nil, errRefusalDelayed
+	}
 	return records, err
 }
 

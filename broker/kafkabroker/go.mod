@@ -3,13 +3,11 @@ module github.com/yekbar-go/yekbar/broker/kafkabroker
 go 1.26.0
 
 require (
+	github.com/klauspost/compress v1.20.3
 	github.com/twmb/franz-go v1.22.3
 	github.com/twmb/franz-go/pkg/kadm v1.20.0
 	github.com/twmb/franz-go/pkg/kmsg v1.15.1
 	github.com/yekbar-go/yekbar v0.0.0-20270105210138-ac8b23ca23ff
 )
 
-require (
-	github.com/klauspost/compress v1.20.3 // indirect
-	github.com/pierrec/lz4/v4 v4.1.33 // indirect
-)
+require github.com/pierrec/lz4/v4 v4.1.33 // indirect

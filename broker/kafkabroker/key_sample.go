@@ -3,6 +3,7 @@ package kafkabroker
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -132,6 +133,14 @@ func fetchOnce(ctx context.Context, client *kgo.Client, id kadm.TopicID, p kadm.
 	}
 
 	options := kgo.ProcessFetchPartitionOpts{Offset: offset, Topic: p.Topic, Partition: p.Partition}
-	fetched, next := kgo.ProcessFetchPartition(options, &answer.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
+	fetched, next := kgo.ProcessFetchPartition(options, &answer.Topics[0].Partitions[0], newFetchSizer(decompressorOf(client)), nil)
+
+	// A sample can do without a batch that is too large.
+	if tooLarge := (*kgo.ErrDecompressTooLarge)(nil); errors.As(fetched.Err, &tooLarge) {
+		return nil, tooLarge.NextOffset, nil
+	}
+	if errors.Is(fetched.Err, errNoRoom) {
+		return nil, next, nil // the batches before it had no records
+	}
 	return fetched.Records, next, fetched.Err
 }

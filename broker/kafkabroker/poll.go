@@ -119,6 +119,9 @@ func (s *Source) handleFetchError(at topicPartition, err error) {
 			p.queue.Push(arrival{truncated: truncated}, 0, false)
 		}
 
+	case errors.Is(err, errRefusalDelayed):
+		s.noteLargeBatch(s.assigned[at])
+
 	case topicChanged(err):
 		// That needs a question to the broker, which rejoinRecreated asks without s.mu.
 		s.recheckTopics.Store(true)
@@ -127,6 +130,16 @@ func (s *Source) handleFetchError(at topicPartition, err error) {
 		if err := s.fetchProblem(at, err); err != nil {
 			s.noteError(err)
 		}
+	}
+}
+
+// noteLargeBatch lets the next fetch refuse a batch that is too large, once the messages before it
+// are finished. A person who sets the offset past the batch would otherwise skip those too. And
+// the client library reports a refusal only once, and not at all while the partition is paused.
+// s.mu is held.
+func (s *Source) noteLargeBatch(p *partition) {
+	if p != nil && p.state == owned && p.queue.IsIdle() && p.unsettled == 0 && p.givenBack == 0 {
+		s.sizer.delaysRefusal.Store(false)
 	}
 }
 

@@ -213,6 +213,10 @@ func (s *Source) readRange(ctx context.Context, at topicPartition, start, end in
 		// If the range ends with a control record, only that record shows that end is reached.
 		kgo.KeepControlRecords(),
 	}, s.config.Options...)
+
+	// Without a sizer, the client library would decompress a whole fetch at once.
+	sizer := newFetchSizer(s.sizer.decompressor)
+	options = append(options, kgo.WithDecompressor(sizer))
 	client, err := connectToAnswering(ctx, s.config.Brokers, options)
 	if err != nil {
 		return nil, err
@@ -229,11 +233,19 @@ func (s *Source) readRange(ctx context.Context, at topicPartition, start, end in
 			for _, r := range fetched.Records {
 				next = r.Offset + 1
 				if r.Offset < end && !r.Attrs.IsControl() {
-					records = append(records, r)
+					records = append(records, detach(r))
 				}
 			}
 		})
-		if fetchErr == nil {
+		sizer.meter.Emptied()
+		if fetchErr == nil || errors.Is(fetchErr, errNoRoom) {
+			continue
+		}
+
+		// The group can't get such a batch either. A person has set its offset past it.
+		if tooLarge := (*kgo.ErrDecompressTooLarge)(nil); errors.As(fetchErr, &tooLarge) {
+			next = tooLarge.NextOffset
+			client.SetOffsets(map[string]map[int32]kgo.EpochOffset{at.topic: {at.partition: {Epoch: tooLarge.Epoch, Offset: next}}})
 			continue
 		}
 

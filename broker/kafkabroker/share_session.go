@@ -381,17 +381,11 @@ func leaderChanged(err error) bool {
 // deliverAcquired makes deliveries of the records that the broker has locked for this member.
 // ShareSource.mu is held.
 func (sess *session) deliverAcquired(at topicIDPartition, topicName string, p *kmsg.ShareFetchResponseTopicPartition, now time.Time) error {
-	// The client library decodes only the answer of an ordinary fetch, so the batches are put
-	// into one.
-	ordinary := kmsg.NewFetchResponseTopicPartition()
-	ordinary.Partition = p.Partition
-	ordinary.RecordBatches = p.Records
-	options := kgo.ProcessFetchPartitionOpts{Topic: topicName, Partition: p.Partition}
-	decoded, _ := kgo.ProcessFetchPartition(options, &ordinary, kgo.DefaultDecompressor(), nil)
+	records, err := decodeShared(topicName, p, decompressorOf(sess.source.client))
 
 	// The broker sends whole batches. They may also have records that are not locked for us.
-	byOffset := make(map[int64]*kgo.Record, len(decoded.Records))
-	for _, r := range decoded.Records {
+	byOffset := make(map[int64]*kgo.Record, len(records))
+	for _, r := range records {
 		byOffset[r.Offset] = r
 	}
 
@@ -404,7 +398,7 @@ func (sess *session) deliverAcquired(at topicIDPartition, topicName string, p *k
 			switch {
 			case record != nil:
 				sess.newDelivery(at, detach(record), int(locked.DeliveryCount), now)
-			case decoded.Err == nil:
+			case err == nil:
 				// The record was compacted away, or is the end of a transaction.
 				sess.ackGapAt(at, topicName, offset)
 			}
@@ -413,7 +407,25 @@ func (sess *session) deliverAcquired(at topicIDPartition, topicName string, p *k
 
 	// Records that can't be decoded are no gap, and stay locked until the lock ends. The broker
 	// then delivers them to other members, too, and finally gives them up.
-	return decoded.Err
+	return err
+}
+
+// decodeShared returns the records of a share fetch. With an error, it returns those before the
+// batch that has failed.
+func decodeShared(topicName string, p *kmsg.ShareFetchResponseTopicPartition, d kgo.Decompressor) ([]*kgo.Record, error) {
+	// The client library decodes only the answer of an ordinary fetch, so the batches are put
+	// into one.
+	ordinary := kmsg.NewFetchResponseTopicPartition()
+	ordinary.Partition = p.Partition
+	ordinary.RecordBatches = p.Records
+
+	watch := &failureWatch{Decompressor: d}
+	options := kgo.ProcessFetchPartitionOpts{Topic: topicName, Partition: p.Partition}
+	decoded, decodedTo := kgo.ProcessFetchPartition(options, &ordinary, watch, nil)
+	if decoded.Err == nil && watch.err != nil {
+		decoded.Err = fmt.Errorf("the batch at offset %d: %w", decodedTo, watch.err)
+	}
+	return decoded.Records, decoded.Err
 }
 
 // close sends the remaining acknowledgements, gives back the unsettled messages, and ends

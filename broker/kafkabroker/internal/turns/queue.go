@@ -65,6 +65,9 @@ func (q *Queue[T]) PauseIfFull() bool {
 // Paused reports whether the partition is paused, or was when its queue was closed.
 func (q *Queue[T]) Paused() bool { return q.paused }
 
+// IsIdle reports whether the queue has no records, and is not paused.
+func (q *Queue[T]) IsIdle() bool { return len(q.records) == 0 && !q.paused }
+
 // Close drops the records, and gives the share back. It may be called again.
 func (q *Queue[T]) Close() {
 	q.records = nil
