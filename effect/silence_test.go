@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -124,6 +125,31 @@ func TestRecoveryFromCallsWithoutAnAnswer(t *testing.T) {
 		l.within(time.Minute, yekbar.StateApplied, ids)
 		must.Succeed(l, w.Health())
 	})
+}
+
+// The last call hangs for its whole timeout, although the destination is back just after it began.
+func TestACallThatHungIsRepeatedSoon(t *testing.T) {
+	for name, effects := range map[string]int{"one call": 1, "in a self-pause": 30} {
+		inLab(t, name, func(l lab) {
+			mayBeLast := time.Now().Add(10 * time.Minute)
+			lastHasEnded := make(chan struct{})
+			var isBack atomic.Bool
+			l.startWorker(func(ctx context.Context, _ *effect.Call) ([]byte, error) {
+				if isBack.Load() {
+					return nil, nil
+				}
+				if time.Now().After(mayBeLast) && !isBack.Swap(true) {
+					defer close(lastHasEnded)
+				}
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}, effect.Config{Repeat: 23 * time.Hour})
+			ids := l.planMany("", effects)
+
+			<-lastHasEnded
+			l.within(7*time.Second, yekbar.StateApplied, ids)
+		})
+	}
 }
 
 func TestTheTimeoutOfAClientStillLimitsItsRequests(t *testing.T) {

@@ -185,7 +185,15 @@ func (a *attempt) check(j *job) (result jobResult, decided bool) {
 	}
 
 	// This step is the last, because a recorded start without an end counts as a crash.
-	return a.recordStart(j)
+	if result, decided := a.recordStart(j); decided {
+		return result, true
+	}
+
+	if !j.suspicion.IsSuspect() {
+		w.clearDoubt(j)
+	}
+	w.freeMemoryFor(j)
+	return jobResult{}, false
 }
 
 // checkIdentity fails a job if a function of the user, such as Config.ID, has failed during check.

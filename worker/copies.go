@@ -53,6 +53,11 @@ func isHeldByCopy(err error) bool {
 // still roll back, so the delivery must not be acknowledged yet. asked is when the job asked for
 // the claim.
 func (w *Worker) awaitCopy(j *job, asked time.Time) jobResult {
+	// The copy may run for long, and other messages must not wait for its end.
+	if !j.suspicion.IsSuspect() {
+		w.clearDoubt(j)
+	}
+
 	j.timesAwaited++
 	pause := copyBackoff.Pause(j.timesAwaited)
 

@@ -86,6 +86,19 @@ func (s *jobSet) size() (n, bytes int) {
 	return len(s.jobs), s.bytes
 }
 
+// has reports whether a job matches.
+func (s *jobSet) has(matches func(*job) bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	for j := range s.jobs {
+		if matches(j) {
+			return true
+		}
+	}
+	return false
+}
+
 // all returns the jobs, the oldest first.
 func (s *jobSet) all() []*job {
 	s.mu.Lock()

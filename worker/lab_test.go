@@ -203,6 +203,8 @@ type database struct {
 	holdAnswerTime atomic.Int64                    // how long the answer of Hold takes after its COMMIT
 	takeAnswer     atomic.Pointer[chan struct{}]   // if set, TakeDue takes messages, and answers when this is closed
 
+	taken sync.Map // the IDs that TakeDue has returned
+
 	lasting string // the message whose handler leaves state in its transaction
 }
 
@@ -257,6 +259,9 @@ func (d *database) TakeDue(ctx context.Context, consumer string, limit int, leas
 		return nil, err
 	}
 	due, err := d.Store.TakeDue(ctx, consumer, limit, lease)
+	for _, h := range due {
+		d.taken.Store(h.MessageID, true)
+	}
 	if answer := d.takeAnswer.Load(); answer != nil && len(due) > 0 {
 		select {
 		case <-*answer:

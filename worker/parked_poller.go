@@ -36,6 +36,10 @@ type poller struct {
 	// probably ring it too, so quick polls would find nothing. Only Worker.poll uses it.
 	bellRang bool
 
+	// largest is the size of the largest message in the last poll that has found any, plus 1. It is 0
+	// before the first. Only Worker.poll uses it.
+	largest int
+
 	// caughtUp is set if the last poll has succeeded, and left no reason to expect more messages.
 	caughtUp atomic.Bool
 
@@ -44,6 +48,7 @@ type poller struct {
 	// taken has the parked messages in this worker, by ID and version. The ID is not enough: a job
 	// may park its message again, and a poll may return that version before the job is released.
 	taken map[string]*job
+	bytes int // their size together
 
 	due      time.Time   // when the next message that this worker has parked is due
 	dueTimer *time.Timer // fires at that time
@@ -114,6 +119,7 @@ func (p *poller) add(j *job) (ok bool) {
 		return false
 	}
 	p.taken[j.takenAs] = j
+	p.bytes += j.size
 	return true
 }
 
@@ -123,12 +129,33 @@ func (p *poller) release(j *job, ahead int) {
 	defer p.mu.Unlock()
 
 	delete(p.taken, j.takenAs)
+	p.bytes -= j.size
 
 	// After an ordered message, the next message of its key may be free to run.
 	mayFindMore := !p.caughtUp.Load() || j.parked.Ordered
 	if mayFindMore && len(p.taken) <= p.refillAt+ahead {
 		channel.Signal(p.wake)
 	}
+}
+
+// size returns the bytes of the parked messages in the worker.
+func (p *poller) size() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.bytes
+}
+
+// has reports whether a job of a parked message matches.
+func (p *poller) has(matches func(*job) bool) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	for _, j := range p.taken {
+		if matches(j) {
+			return true
+		}
+	}
+	return false
 }
 
 // len returns how many parked messages the worker has.

@@ -128,7 +128,7 @@ func (q *queue) take(n int) batch {
 	}
 
 	q.running++
-	if len(q.suspects) > 0 {
+	if q.suspectIsNext() {
 		q.alone = true
 		return batch{jobs: []*job{popJob(&q.suspects)}, alone: true}
 	}
@@ -142,7 +142,7 @@ func (q *queue) canBegin() bool {
 	}
 
 	// While a suspect waits, no other batch begins. So the suspect soon runs alone.
-	if len(q.suspects) > 0 {
+	if q.suspectIsNext() {
 		return q.running == 0
 	}
 	return len(q.ready) > 0

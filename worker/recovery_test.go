@@ -92,6 +92,41 @@ var brokerKinds = map[string]func(*broker.Capabilities){
 	"limited":   func(c *broker.Capabilities) { c.MaxAttempts = 5 },
 }
 
+func TestMessagesThatAskForARetryHoldUpNoOther(t *testing.T) {
+	onBroker(t, "in ten minutes", nil, func(l *lab) {
+		l.send("late", 1100)
+		p := l.run(failsFor("late", time.Millisecond, yekbar.RetryAfter(errTenant, 10*time.Minute)))
+		l.within(2*time.Second, l.send("good", 10))
+
+		// By now all of them have had their second attempt.
+		runFor(11 * time.Minute)
+		if stats := p.w.Stats(); stats.Pauses > 0 || stats.Failed != 2200 {
+			l.t.Errorf("the consumer has paused itself %d times, after %d failures", stats.Pauses, stats.Failed)
+		}
+	})
+
+	onBroker(t, "in ten seconds", nil, func(l *lab) {
+		l.send("late", 1100)
+		l.run(failsFor("late", time.Millisecond, yekbar.RetryAfter(errTenant, 10*time.Second)))
+		l.within(2*time.Second, l.send("good", 10))
+	})
+}
+
+func TestNoMessageDiesIfAllAskForARetry(t *testing.T) {
+	onBroker(t, "for longer than their attempts last", nil, func(l *lab) {
+		ms := l.send("m", 40)
+		p := l.start(failsFor("", time.Millisecond, yekbar.RetryAfter(errTenant, time.Minute)), yekbar.Config{}, worker.Config{MaxAttempts: 3})
+		runFor(10 * time.Minute)
+		if p.w.Health() == nil {
+			l.t.Error("the worker is healthy")
+		}
+
+		_ = p.stop()
+		l.run(applyAll)
+		l.within(2*time.Minute, ms)
+	})
+}
+
 func TestRecoveryFromAFailingTenant(t *testing.T) {
 	testrun.Large(t)
 	for name, err := range map[string]error{"errors": errTenant, "a missing table": missingTable("tenant.stock")} {
@@ -123,7 +158,7 @@ func TestRecoveryFromABrokenRelease(t *testing.T) {
 	for name, c := range map[string]struct {
 		err   error
 		calls int64
-	}{"errors": {errTenant, 3*200 + 300}, "RetryAfter": {yekbar.RetryAfter(errTenant, time.Second), 300}} {
+	}{"errors": {errTenant, 3*200 + 300}, "RetryAfter": {yekbar.RetryAfter(errTenant, time.Second), 200 + 300}} {
 		onBroker(t, name, nil, func(l *lab) {
 			var log strings.Builder
 			h, ms := &faultyHandler{fails: func(*yekbar.Message) error { return c.err }}, l.send("m", 200)

@@ -44,8 +44,9 @@ func TestAdviceAboutEffects(t *testing.T) {
 			ways: ways{"set Rate": func(s *site) {
 				s.current.charges.Rate = 10
 				restart(s)
-				s.see(logs, "all effects wait, which costs them no attempt")
 				s.down.Store(false)
+				s.pass(2 * time.Second) // the worker logs the last pause at its next poll
+				s.see(logs, "all effects wait, which costs them no attempt")
 			}},
 		},
 		{

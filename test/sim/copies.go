@@ -8,20 +8,28 @@ import (
 )
 
 // With the feature "copies", all processes get a failing message at the same moment, as replicas
-// with a subscription each do. The methods of this file need the world's lock.
+// with a subscription each do. Most methods of this file need the world's lock.
 
 // sendCopies publishes copies of a new message that is going to fail.
 func (w *world) sendCopies(it *item, m *yekbar.Message) {
-	fails := it.kind == "flaky" || it.kind == "poison"
+	fails := it.kind == "flaky" || it.kind == "poison" || it.kind == "panic"
 	if !w.on["copies"] || !fails || w.items[it.name] != it {
 		return
 	}
 
+	it.hasCopies = true
 	for range 2 * w.processes {
 		again := *m
 		again.Header = slices.Clone(m.Header)
 		w.sendOrder(&again)
 	}
+}
+
+// Attempt reports each of these copies as a redelivery, as a broker does after its restart. It needs
+// no lock, because hasCopies is set before the message is sent.
+func (d *delivery) Attempt() (n int, redelivered bool) {
+	n, redelivered = d.Delivery.Attempt()
+	return n, redelivered || d.it.hasCopies
 }
 
 // checkStartRecord checks a start record that the database has written. A record that expires at once

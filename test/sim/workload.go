@@ -29,6 +29,7 @@ type item struct {
 	failures      int           // how often it still fails; below 0: always
 	before, twin  *item         // the previous one of its line; one with the same ID and another payload
 	large         bool          // see the feature of this name
+	hasCopies     bool          // see the feature "copies"
 	excused       bool          // later ones need not wait for it
 	outOfLine     bool          // it was dead and its key went on, so it need not wait for earlier ones
 	permanent     bool          // it has failed with a permanent error

@@ -27,6 +27,7 @@ type workerChild struct {
 	Source          string        // URL for OpenSource
 	Timeout         time.Duration // of the handler
 	Unblocked       int           // how many messages are handled before SIGTERM; the others wait for it; 0: all
+	CapsMemory      bool          // the handler is useMemory, and the process is killed above memoryCap
 	Worker          childWorkerConfig
 }
 
@@ -50,6 +51,10 @@ func runWorkerChild(ctx context.Context, c workerChild, _ <-chan string) (err er
 	handler := followPayload
 	if c.Unblocked > 0 {
 		handler = blockAfter(c.Unblocked, ctx.Done())
+	}
+	if c.CapsMemory {
+		handler = useMemory
+		go killAboveCap(ctx)
 	}
 	p, err := db.Consumer(handler, yekbar.Config{Timeout: c.Timeout})
 	if err != nil {

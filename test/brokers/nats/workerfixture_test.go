@@ -37,22 +37,28 @@ func eachStore(t *testing.T, lease time.Duration, test func(p *workerFixture)) {
 				servers.Long(t)
 			}
 			t.Parallel()
-			p := &workerFixture{t: t, store: kind, sub: newSubscription(t, servers.NATS(t), lease)}
-			p.config = workerChild{Store: name, Database: kind.New(t), Source: p.sub.url, Timeout: time.Second}
-			db, err := kind.Open(t.Context(), p.config.Database, nil)
-			p.check(err)
-			p.Database = db
-			t.Cleanup(func() {
-				if err := db.Close(); err != nil {
-					t.Error(err)
-				}
-			})
-			p.check(p.Store.Migrate(t.Context()))
-			_, err = p.DB.ExecContext(t.Context(), "CREATE TABLE effects (id VARCHAR(40) NOT NULL)")
-			p.check(err)
-			test(p)
+			test(newWorkerFixture(t, name, newSubscription(t, servers.NATS(t), lease)))
 		})
 	}
+}
+
+func newWorkerFixture(t *testing.T, store string, sub *subscription) *workerFixture {
+	t.Helper()
+	kind := storeNamed(store)
+	p := &workerFixture{t: t, store: kind, sub: sub}
+	p.config = workerChild{Store: store, Database: kind.New(t), Source: p.sub.url, Timeout: time.Second}
+	db, err := kind.Open(t.Context(), p.config.Database, nil)
+	p.check(err)
+	p.Database = db
+	t.Cleanup(func() {
+		if err := db.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	p.check(p.Store.Migrate(t.Context()))
+	_, err = p.DB.ExecContext(t.Context(), "CREATE TABLE effects (id VARCHAR(40) NOT NULL)")
+	p.check(err)
+	return p
 }
 
 func (p *workerFixture) check(err error) {

@@ -154,10 +154,11 @@ func TestAnOperatorsWorkFromGo(t *testing.T) {
 	must.Succeed(t, store.SetPaused(ctx, "inventroy", true, by))
 }
 
-// More messages wait than FailureLimit allows by default, and more often than MaxAttempts does.
+// Messages wait more often than MaxAttempts allows by default. They are few, because their pause is
+// shorter than the page's.
 func TestMessagesWaitForLateData(t *testing.T) {
 	t.Parallel()
-	const orders, waits, pause = 25, 11, time.Millisecond
+	const orders, waits, pause = 15, 11, time.Millisecond
 	shop := manual.NewShop(t, manual.Open(t, "docs/consume/questions.md"))
 	app, source := shop.Service()
 
@@ -170,7 +171,7 @@ func TestMessagesWaitForLateData(t *testing.T) {
 		}
 		return takeStock(ctx, tx, m, o)
 	}
-	patient := worker.Config{MaxAttempts: 1440, FailureLimit: -1}
+	patient := worker.Config{MaxAttempts: 1440}
 	app.Consume("inventory", source, yekbar.JSON(takeWhenPriced), yekbar.Config{}, patient)
 
 	for i := range orders {
