@@ -156,3 +156,13 @@ func withoutFailuresOfCopies(recorded yekbar.Attempts, known int, began time.Tim
 	// The store keeps only the last errors, and all of them are recent.
 	return known + 1
 }
+
+// withoutErrorsOfCopies removes the n errors before the last one. They are no attempts of their own,
+// and would make the pause before the next attempt grow.
+func withoutErrorsOfCopies(errs []string, n int) []string {
+	last := len(errs) - 1
+	if last < 1 {
+		return errs
+	}
+	return slices.Concat(errs[:max(0, last-n)], errs[last:])
+}
