@@ -77,9 +77,9 @@ func (s distantStore) Start(ctx context.Context, consumer, id string, lasts time
 	return earlier, err
 }
 
-func (s distantStore) withTrips(ctx context.Context, trips time.Duration, use func() error) error {
+func (s distantStore) withTrips(ctx context.Context, trips int, use func() error) error {
 	return s.withConnection(ctx, func() error {
-		<-time.After(trips * oneTrip)
+		<-time.After(time.Duration(trips) * oneTrip)
 		return use()
 	})
 }

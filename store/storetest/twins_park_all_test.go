@@ -19,11 +19,11 @@ func (r *right) EndStandIn(ctx context.Context, standInID string, own yekbar.Cla
 // A wrongParking is the right store with another ParkAll.
 type wrongParking struct {
 	*right
-	park func(r *right, ctx context.Context, messages []*yekbar.HeldMessage, wait time.Duration) ([]yekbar.Claimed, error)
+	park func(ctx context.Context, r *right, messages []*yekbar.HeldMessage, wait time.Duration) ([]yekbar.Claimed, error)
 }
 
 func (s wrongParking) ParkAll(ctx context.Context, messages []*yekbar.HeldMessage, wait time.Duration) ([]yekbar.Claimed, error) {
-	return s.park(s.right, ctx, messages, wait)
+	return s.park(ctx, s.right, messages, wait)
 }
 
 func (s wrongParking) twist(r *right, _ *instance) yekbar.Store[tx] {
@@ -31,13 +31,13 @@ func (s wrongParking) twist(r *right, _ *instance) yekbar.Store[tx] {
 	return s
 }
 
-func parkBackwards(r *right, ctx context.Context, messages []*yekbar.HeldMessage, wait time.Duration) ([]yekbar.Claimed, error) {
+func parkBackwards(ctx context.Context, r *right, messages []*yekbar.HeldMessage, wait time.Duration) ([]yekbar.Claimed, error) {
 	messages = slices.Clone(messages)
 	slices.Reverse(messages)
 	return r.ParkAll(ctx, messages, wait)
 }
 
-func parkWithoutPayloads(r *right, ctx context.Context, messages []*yekbar.HeldMessage, wait time.Duration) ([]yekbar.Claimed, error) {
+func parkWithoutPayloads(ctx context.Context, r *right, messages []*yekbar.HeldMessage, wait time.Duration) ([]yekbar.Claimed, error) {
 	var emptied []*yekbar.HeldMessage
 	for _, h := range messages {
 		empty := *h
@@ -47,7 +47,7 @@ func parkWithoutPayloads(r *right, ctx context.Context, messages []*yekbar.HeldM
 	return r.ParkAll(ctx, emptied, wait)
 }
 
-func parkTheOthersAnyway(r *right, ctx context.Context, messages []*yekbar.HeldMessage, wait time.Duration) ([]yekbar.Claimed, error) {
+func parkTheOthersAnyway(ctx context.Context, r *right, messages []*yekbar.HeldMessage, wait time.Duration) ([]yekbar.Claimed, error) {
 	claimed, err := r.ParkAll(ctx, messages, wait)
 	if err != nil {
 		for i := range messages {

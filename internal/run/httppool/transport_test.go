@@ -198,7 +198,9 @@ func (w withScheme) RoundTrip(r *http.Request) (*http.Response, error) {
 // http2.ConfigureTransport of golang.org/x/net sets TLSNextProto, with functions that lead to one
 // pool of connections. This test takes such functions from another transport.
 func TestTheCopyOfAConfiguredTransportHasItsOwnConnections(t *testing.T) {
-	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Proto, " ", r.RemoteAddr) }))
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = fmt.Fprint(w, r.Proto, " ", r.RemoteAddr)
+	}))
 	server.EnableHTTP2 = true
 	server.StartTLS()
 	defer server.Close()
