@@ -36,10 +36,10 @@ func TestADeadlineMovesWithTheBytes(t *testing.T) {
 				go func() {
 					for left := c.request; left > 0; left -= step {
 						_, _ = io.CopyN(io.Discard, server, int64(min(left, step)))
-						time.Sleep(time.Second)
+						<-time.After(time.Second)
 					}
 					for sent := 0; sent < c.answer && (c.stopsAfter == 0 || sent < c.stopsAfter); sent += step {
-						time.Sleep(time.Second)
+						<-time.After(time.Second)
 						_, _ = server.Write(make([]byte, min(c.answer, step)))
 					}
 				}()

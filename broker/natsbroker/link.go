@@ -33,8 +33,8 @@ func useLink(o *nats.Options) error {
 	l := &link{dialer: o.CustomDialer, silence: max(o.PingInterval, 0) * time.Duration(o.MaxPingsOut+1)}
 	if l.dialer == nil {
 		dialer := net.Dialer{Timeout: o.Timeout}
-		if o.Dialer != nil { //nolint:staticcheck // the library still obeys it
-			dialer = *o.Dialer //nolint:staticcheck // the same
+		if o.Dialer != nil { // deprecated, but the library still obeys it
+			dialer = *o.Dialer
 		}
 		if o.AllowMultipathTCP != nil {
 			dialer.SetMultipathTCP(*o.AllowMultipathTCP)
@@ -82,7 +82,7 @@ func (l *link) closeIfSilent(s *socket) {
 		time.AfterFunc(l.silence/20, func() { l.closeIfSilent(s) })
 	default:
 		s.silent.Store(true)
-		s.Close()
+		_ = s.Close() // the library's next read reports the silence
 	}
 }
 

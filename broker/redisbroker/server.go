@@ -104,7 +104,7 @@ func readMaxValue(ctx context.Context, client redis.UniversalClient) (int, error
 
 	n, err := strconv.Atoi(values["proto-max-bulk-len"])
 	if err != nil || n <= 0 {
-		return defaultMaxValue, nil // the server did not tell it
+		return defaultMaxValue, nil //nolint:nilerr // the server did not tell it
 	}
 	return n, nil
 }
