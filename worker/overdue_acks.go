@@ -164,7 +164,8 @@ func (w *Worker) awaitHeldKey(j *job) (result jobResult, decided bool) {
 	}
 
 	if time.Since(j.arrived) < heldKeyPatience {
-		w.keys.awaited.Store(true)
+		now := time.Now()
+		w.keys.awaitedAt.Store(&now)
 		return jobResult{decision: retryHere(heldKeyPause)}, true
 	}
 	w.carryOut(w.queue.makeOverdue(w.queue.lastInLine(j)))
