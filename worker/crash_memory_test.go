@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -89,6 +90,7 @@ func (d *database) parkedHeld() (n int) {
 func always(n int) func(*yekbar.Message) int { return func(*yekbar.Message) int { return n } }
 
 func TestASuspectIsAloneInMemory(t *testing.T) {
+	testrun.Large(t)
 	wantAllApplied := func(l *lab, ms []*yekbar.Message) {
 		kills := memoryCap{l, 128, always(51)}.runProcesses()
 		if held := heldMessages(l.t, l.store); len(held) > 0 || kills > 2 {

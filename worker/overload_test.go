@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/push"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -186,6 +187,7 @@ func TestHandlersGoOnAfterALock(t *testing.T) {
 }
 
 func TestAnOverloadedConsumerKeepsItsRate(t *testing.T) {
+	testrun.Large(t)
 	for _, c := range []struct {
 		name        string
 		keys, times int

@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -273,6 +274,7 @@ func TestAnOrdinaryLoadFillsNoWindow(t *testing.T) {
 }
 
 func TestOneMessageDoesNotHoldTheWindow(t *testing.T) {
+	testrun.Large(t)
 	const troubled = 100
 	errBusy := errors.New("the tariff service is busy")
 
@@ -361,6 +363,7 @@ func TestACopyInAnotherProcessDoesNotHoldTheWindow(t *testing.T) {
 }
 
 func TestABurstPassesTheWindow(t *testing.T) {
+	testrun.Large(t)
 	forEachOrder(t, func(t *testing.T, keyOf func(int) string) {
 		s := newSession(t, 1000, keyOf).start()
 		s.offer(4000, time.Second)
@@ -369,6 +372,7 @@ func TestABurstPassesTheWindow(t *testing.T) {
 }
 
 func TestAnOverloadedWindowKeepsItsRate(t *testing.T) {
+	testrun.Large(t)
 	forEachOrder(t, func(t *testing.T, keyOf func(int) string) {
 		s := newSession(t, 1000, keyOf).start()
 		s.offer(2*sessionRate, 3*time.Second)

@@ -75,7 +75,7 @@ func (h *httpSender) send(number int) answer {
 		return unanswered
 	}
 
-	response, err := c.post(number, deadline)
+	response, err := c.post(number, deadline) //nolint:bodyclose // post has read and closed the body
 	if err != nil {
 		c.hangUp()
 		return unanswered
