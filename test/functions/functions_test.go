@@ -76,6 +76,7 @@ func TestFunctionsOfUsers(t *testing.T) {
 // withoutRow has the functions that the table doesn't run, each with its reason.
 var withoutRow = map[string]string{
 	"broker.LossWatch.Keep":                     "the worker gives it to a source",
+	"broker.LossWatch.Change":                   "the worker gives it to a source",
 	"kafkabroker.SourceConfig.OnLoss":           "it needs a server, and is called through adapter.Watch",
 	"natsbroker.SourceConfig.OnLoss":            "it needs a server, and is called through adapter.Watch",
 	"mqttbroker.Connection.Credentials":         "it needs a server, and is called through adapter.Watch",

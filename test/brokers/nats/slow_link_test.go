@@ -17,7 +17,7 @@ import (
 // the time for a confirmation, for heartbeats and for pings.
 const (
 	bytesPerTenth = 4_000
-	largePayload  = 230 * bytesPerTenth
+	slowPayload   = 230 * bytesPerTenth
 )
 
 // behindSlowLink returns the subscription on a connection that carries 40 kB/s in each direction.
@@ -65,7 +65,7 @@ func (s *subscription) behindSlowLink(t *testing.T) *subscription {
 func (s *subscription) smallLargeSmall() []*yekbar.Message {
 	return []*yekbar.Message{
 		{ID: "before", Topic: s.subject},
-		{ID: "large", Topic: s.subject, Payload: make([]byte, largePayload)},
+		{ID: "large", Topic: s.subject, Payload: make([]byte, slowPayload)},
 		{ID: "after", Topic: s.subject},
 	}
 }
