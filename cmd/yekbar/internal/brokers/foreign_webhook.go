@@ -149,6 +149,11 @@ func (q *foreignWebhook) post(m yekbar.Message) {
 
 // RoundTrip implements http.RoundTripper for the publisher. It notes the endpoint's answers.
 func (q *foreignWebhook) RoundTrip(r *http.Request) (*http.Response, error) {
+	// The answer to the publisher's ping says nothing about a message.
+	if r.Method == http.MethodOptions {
+		return q.transport.RoundTrip(r)
+	}
+
 	r, err := q.sign(r)
 	if err != nil {
 		return nil, err
