@@ -128,6 +128,14 @@ func TestBrokerIsKilled(t *testing.T) {
 	}
 }
 
+// serverWithSizeLimit returns a server that refuses a message of 2 MiB. A stock Mosquitto takes it.
+func (s site) serverWithSizeLimit(t testing.TB) string {
+	if s.name != "MQTT" {
+		return s.shared(t)
+	}
+	return servers.StartMosquitto(t, servers.Options{Settings: map[string]string{"max_packet_size": "1048576"}}).URL()
+}
+
 // TestTooLargeForTheBroker publishes a message that is too large for each broker. It
 // must be dead at once. Its key goes on, or waits for a person, as configured.
 func TestTooLargeForTheBroker(t *testing.T) {
@@ -138,7 +146,7 @@ func TestTooLargeForTheBroker(t *testing.T) {
 					servers.Long(t) // GoOn doesn't depend on the broker
 				}
 				t.Parallel()
-				to := s.prepare(t, s.shared(t))
+				to := s.prepare(t, s.serverWithSizeLimit(t))
 				db, _ := openShop(t)
 				n := &numbering{db, to.topic, map[string]int{}}
 				n.add(t, "a", "b")
