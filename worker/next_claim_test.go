@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -118,5 +119,39 @@ func TestAMessageThatWasClaimedAheadIsGivenBackAtTheEnd(t *testing.T) {
 		if c := b.Counts(topic); !slices.Equal(s.commits, []string{"m-1>m-2"}) || c.Acked != 1 || c.Held != 0 {
 			t.Errorf("the commits are %q, and the broker's counts are %+v", s.commits, c)
 		}
+	})
+}
+
+// Claiming ahead saves one trip of three. Under overload, the next delivery is always about to be
+// overdue. With few keys, all messages are parked before they run.
+func TestClaimingAheadGoesOnUnderOverload(t *testing.T) {
+	testrun.Large(t)
+	const best = sessionRate * 3 / 2
+
+	wantRate := func(t *testing.T, offer func(rate int, d time.Duration) int) {
+		offer(2*best, 2*time.Second)
+		if got := offer(2*best, 2*time.Second); got < best*9/10 {
+			t.Errorf("%d messages were applied in a second, want nearly %d", got, best)
+		}
+	}
+
+	for name, keys := range map[string]int{"without keys": 0, "with keys": 50} {
+		t.Run("a sender that gives up/"+name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				o := startOverloaded(t, keys, 20)
+				o.store.ahead.on.Store(true)
+				wantRate(t, func(rate int, d time.Duration) int { return o.offer(rate, 1, d) })
+				o.wantAllDone()
+			})
+		})
+	}
+
+	t.Run("a window", func(t *testing.T) {
+		forEachOrder(t, func(t *testing.T, keyOf func(int) string) {
+			s := newSession(t, 900, keyOf).start()
+			s.store.ahead.on.Store(true)
+			wantRate(t, s.offer)
+			s.wantAllApplied()
+		})
 	})
 }

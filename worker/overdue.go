@@ -117,7 +117,7 @@ func (w *Worker) findOverdue(jobs []*job) {
 		// A job whose key is held will be parked in any case, which costs far less in bulk.
 		joinsItsKey := j.kept.Load() && w.can.Parking != nil && w.keyIsHeld(j)
 		if joinsItsKey || !w.mayWait(j, 0) {
-			w.carryOut(w.queue.makeOverdue(j))
+			w.carryOut(w.queue.makeOverdueUnlessReserved(j))
 		}
 	}
 }
@@ -135,7 +135,22 @@ func (w *Worker) makeAllOverdue() {
 func (q *queue) makeOverdue(j *job) []*job {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	return q.endWait(j)
+}
 
+// makeOverdueUnlessReserved is makeOverdue for callers that will look at the job again.
+func (q *queue) makeOverdueUnlessReserved(j *job) []*job {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+
+	if time.Since(j.reservedAt) < reservationLasts {
+		return nil
+	}
+	return q.endWait(j)
+}
+
+// endWait does the work of makeOverdue. It needs q.mu.
+func (q *queue) endWait(j *job) []*job {
 	if !j.mayBeOverdue() || j.isOverdue() {
 		return nil
 	}

@@ -84,7 +84,7 @@ func (w *Worker) relieveWindow() []*job {
 	old := w.jobs.notOverdue(max(1, window/2))
 	for _, j := range old {
 		if time.Since(j.arrived) >= patience {
-			w.carryOut(w.queue.makeOverdue(j))
+			w.carryOut(w.queue.makeOverdueUnlessReserved(j))
 		}
 	}
 

@@ -24,7 +24,8 @@ import (
 // in virtual time, so their rates don't depend on the machine.
 
 const (
-	oneTrip = 15 * time.Millisecond
+	oneTrip   = 15 * time.Millisecond
+	smallPool = 4
 
 	// bestRate is how many messages a second three connections apply, with three trips for each.
 	// The fourth connection is left for parking.
@@ -32,14 +33,80 @@ const (
 )
 
 // A distantStore has four connections, and each call takes as many round trips as in PostgreSQL.
-type distantStore struct{ *pooledStore }
+type distantStore struct {
+	*pooledStore
+	ahead *claimsAhead
+}
+
+func newDistantStore(connections int) distantStore {
+	return distantStore{newPooledStore(connections, false), &claimsAhead{sent: map[string]bool{}}}
+}
+
+// claimsAhead saves the trip of a claim that went with the previous COMMIT, if it is switched on.
+// As in pgxstore, a claim whose message doesn't come switches it off for a second.
+type claimsAhead struct {
+	on atomic.Bool
+
+	mu        sync.Mutex
+	sent      map[string]bool
+	restUntil time.Time
+}
+
+func (a *claimsAhead) commit(ctx context.Context, committing yekbar.Claim) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if time.Now().Before(a.restUntil) {
+		return
+	}
+
+	next, ok := yekbar.NextClaim(ctx, committing)
+	if !ok || next.FromParked != committing.FromParked {
+		return
+	}
+	a.sent[next.MessageID] = true
+	time.AfterFunc(oneTrip+20*time.Millisecond, func() {
+		if a.take(next) {
+			a.mu.Lock()
+			defer a.mu.Unlock()
+			a.restUntil = time.Now().Add(time.Second)
+		}
+	})
+}
+
+func (a *claimsAhead) take(claim yekbar.Claim) (wasSent bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	wasSent = a.sent[claim.MessageID]
+	delete(a.sent, claim.MessageID)
+	return wasSent
+}
 
 func (s distantStore) Attempt(ctx context.Context, cs []yekbar.Claim, fn func(context.Context, *memstore.Tx, []int) error) (claimed []yekbar.Claimed, err error) {
-	err = s.withTrips(ctx, 2, func() error {
+	trips := 2
+	if s.ahead.on.Load() {
+		trips = 1
+		if s.ahead.take(cs[0]) {
+			trips = 0
+		}
+		fn = s.withCommitTrip(cs[0], fn)
+	}
+
+	err = s.withTrips(ctx, trips, func() error {
 		claimed, err = s.Store.Attempt(yekbar.Connected(ctx), cs, fn)
 		return err
 	})
 	return claimed, err
+}
+
+func (s distantStore) withCommitTrip(claim yekbar.Claim, fn func(context.Context, *memstore.Tx, []int) error) func(context.Context, *memstore.Tx, []int) error {
+	return func(ctx context.Context, tx *memstore.Tx, fresh []int) error {
+		if err := fn(ctx, tx, fresh); err != nil {
+			return err
+		}
+		s.ahead.commit(ctx, claim)
+		<-time.After(oneTrip)
+		return nil
+	}
 }
 
 func (s distantStore) Hold(ctx context.Context, h *yekbar.HeldMessage) (held bool, err error) {
@@ -100,9 +167,9 @@ type overloaded struct {
 	refused atomic.Int64
 }
 
-func startOverloaded(t *testing.T, keys int) *overloaded {
+func startOverloaded(t *testing.T, keys, connections int) *overloaded {
 	quiet := slog.New(slog.DiscardHandler)
-	o := &overloaded{t: t, store: distantStore{newPooledStore(4, false)}, keys: keys}
+	o := &overloaded{t: t, store: newDistantStore(connections), keys: keys}
 	o.lockedUntil.Store(new(time.Time))
 
 	o.source = must.Get(push.New(push.Config{
@@ -172,7 +239,7 @@ func (o *overloaded) wantAllDone() {
 func TestHandlersGoOnAfterALock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const rate = 60
-		o := startOverloaded(t, 0)
+		o := startOverloaded(t, 0, smallPool)
 
 		o.offer(rate, 1, 2*time.Second)
 		lockEnds := time.Now().Add(2 * time.Second)
@@ -199,7 +266,7 @@ func TestAnOverloadedConsumerKeepsItsRate(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				o := startOverloaded(t, c.keys)
+				o := startOverloaded(t, c.keys, smallPool)
 
 				o.offer(c.times*bestRate, 1, 3*time.Second)
 				got := o.offer(c.times*bestRate, 1, 6*time.Second)
@@ -215,7 +282,7 @@ func TestAnOverloadedConsumerKeepsItsRate(t *testing.T) {
 
 func TestCopiesOfOverdueMessagesTakeEffectOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o := startOverloaded(t, 20)
+		o := startOverloaded(t, 20, smallPool)
 		o.offer(2*bestRate, 2, 5*time.Second)
 		o.wantAllDone()
 
@@ -227,7 +294,7 @@ func TestCopiesOfOverdueMessagesTakeEffectOnce(t *testing.T) {
 
 func TestALockedClaimDoesNotKeepOthersFromBeingParked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o := startOverloaded(t, 0)
+		o := startOverloaded(t, 0, smallPool)
 		o.offer(3*bestRate, 1, 2*time.Second)
 
 		// Another process handles a copy of a message that is about to come, and then fails.

@@ -131,7 +131,7 @@ func newSession(t *testing.T, window int, keyOf func(int) string) *session {
 	caps := broker.Capabilities{AckInOrder: true, KeyAffinity: true, NackDelay: true, Order: broker.Total, Subscription: "events"}
 	s := &session{
 		t:        t,
-		store:    distantStore{newPooledStore(20, false)},
+		store:    newDistantStore(20),
 		broker:   membroker.New(membroker.Config{Capabilities: caps}),
 		keyOf:    keyOf,
 		trouble:  func(int, int) error { return nil },

@@ -25,18 +25,25 @@ import (
 // withNextClaim is one of applyWays.
 const withNextClaim = "with the next claim"
 
-// A guesser stands for a worker that has the message "next" waiting.
-type guesser struct{ handling.Watcher }
+// A guesser stands for a worker that has a message waiting.
+type guesser struct {
+	handling.Watcher
+	next yekbar.Claim
+}
 
-func (guesser) NextClaim(yekbar.Claim) (yekbar.Claim, bool) { return shopClaim("next")[0], true }
+func (g guesser) NextClaim(yekbar.Claim) (yekbar.Claim, bool) { return g.next, true }
 
-func withNext(ctx context.Context) context.Context { return handling.WithWatcher(ctx, guesser{}) }
+func withNext(ctx context.Context) context.Context {
+	return handling.WithWatcher(ctx, guesser{next: shopClaim("next")[0]})
+}
 
 // A claimTracer counts the claims whose IDs begin with "next".
 type claimTracer struct{ ahead, alone atomic.Int64 }
 
 func (c *claimTracer) TraceQueryStart(ctx context.Context, conn *pgx.Conn, q pgx.TraceQueryStartData) context.Context {
-	if strings.HasPrefix(q.SQL, "INSERT") && slices.ContainsFunc(q.Args, func(a any) bool { return strings.HasPrefix(fmt.Sprint(a), "next") }) {
+	// The claim of a parked message comes with a DELETE.
+	isClaim := strings.HasPrefix(q.SQL, "INSERT") || strings.HasPrefix(q.SQL, "DELETE")
+	if isClaim && slices.ContainsFunc(q.Args, func(a any) bool { return strings.HasPrefix(fmt.Sprint(a), "next") }) {
 		if conn.PgConn().TxStatus() == 'T' { // the previous message's transaction is still open
 			c.ahead.Add(1)
 		} else {
@@ -80,7 +87,7 @@ func (s aheadShop) untilAhead(story func(s aheadShop)) {
 	s.Helper()
 	for range 50 {
 		s.waitFor(openTransactions, 0)
-		s.exec("DELETE FROM yekbar.processed_messages; UPDATE stock SET units = 100")
+		s.exec("DELETE FROM yekbar.held_messages; DELETE FROM yekbar.processed_messages; UPDATE stock SET units = 100")
 		s.store = pgxstore.New(s.pool, pgxstore.Config{})
 		s.claims.ahead.Store(0)
 		s.claims.alone.Store(0)
@@ -90,6 +97,44 @@ func (s aheadShop) untilAhead(story func(s aheadShop)) {
 		}
 	}
 	s.Error("the next claim never went with COMMIT")
+}
+
+// park parks a message, and returns the claim that applies this version of it.
+func (s aheadShop) park(id, payload string) []yekbar.Claim {
+	s.Helper()
+	other := pgxstore.New(s.observer, pgxstore.Config{})
+	h := &yekbar.HeldMessage{
+		Consumer: "shop", MessageID: id, State: yekbar.StateParked, Reason: yekbar.ReasonMadeWay,
+		Message: yekbar.Message{ID: id, Payload: []byte(payload)},
+	}
+	if _, err := other.Hold(s.Context(), h); err != nil {
+		s.Fatal(err)
+	}
+
+	due, err := other.TakeDue(s.Context(), "shop", 1, time.Minute)
+	if err != nil || len(due) != 1 {
+		s.Fatalf("%d messages are due: %v", len(due), err)
+	}
+	return []yekbar.Claim{{Consumer: "shop", MessageID: id, FromParked: true, Version: due[0].Version, Wait: longWait}}
+}
+
+// applyParkedFirst parks and applies the message "first", while a worker has next waiting.
+func (s aheadShop) applyParkedFirst(next []yekbar.Claim) {
+	s.Helper()
+	ctx := handling.WithWatcher(s.Context(), guesser{next: next[0]})
+	if _, err := s.store.Attempt(ctx, s.park("first", ""), takeOne); err != nil {
+		s.Fatalf("the first message: %v", err)
+	}
+}
+
+// wantNextStillParked checks that only the first message has taken effect.
+func (s aheadShop) wantNextStillParked() {
+	s.Helper()
+	s.waitFor(openTransactions, 0)
+	parked := s.number("SELECT count(*) FROM yekbar.held_messages JOIN yekbar.processed_messages p USING (message_id) WHERE p.state = 'parked'")
+	if taken := s.number("SELECT 100 - units FROM stock WHERE sku = 'tea'"); parked != 1 || taken != 1 {
+		s.Errorf("%d messages are parked and %d units taken, want 1 of each", parked, taken)
+	}
 }
 
 func queueOne(minRows int) func(context.Context, pgx.Tx, []int) error {
@@ -128,6 +173,27 @@ var aheadStories = map[string]func(s aheadShop){
 		s.applyFirst(takeOne)
 		s.waitFor(openTransactions, 0)
 		s.wantStored(1)
+	},
+	"both are parked": func(s aheadShop) {
+		next := s.park("next", "")
+		s.applyParkedFirst(next)
+		if got, err := s.store.Attempt(s.Context(), next, takeOne); err != nil || !got[0].Fresh {
+			s.Errorf("the next message: %+v, %v", got, err)
+		}
+		s.wantStored(2)
+		s.waitFor("SELECT count(*) FROM yekbar.held_messages", 0)
+	},
+	"the next parked message never comes": func(s aheadShop) {
+		s.applyParkedFirst(s.park("next", ""))
+		s.wantNextStillParked()
+	},
+	"the next parked message has been changed": func(s aheadShop) {
+		next := s.park("next", "old")
+		s.park("next", "new")
+		s.applyParkedFirst(next)
+		_, err := s.store.Attempt(s.Context(), next, takeOne)
+		wantIs(s, err, yekbar.ErrChanged)
+		s.wantNextStillParked()
 	},
 	"COMMIT is refused": func(s aheadShop) {
 		err := s.first(func(ctx context.Context, tx pgx.Tx, _ []int) error {
@@ -212,6 +278,18 @@ func TestPgxStoreClaimAhead(t *testing.T) {
 		run(mode.String(), servers.PostgreSQL, mode)
 	}
 	run("PgBouncer", servers.PgBouncer, pgx.QueryExecModeCacheDescribe)
+}
+
+// A claim that was sent ahead serves only the same version of a parked message.
+func TestPgxStoreChecksTheVersionOfAMessageThatWasClaimedAhead(t *testing.T) {
+	t.Parallel()
+	s := openAheadShop(t, servers.PostgreSQL(t), func(*pgxpool.Config) {})
+	old := s.park("next", "old")
+	s.applyParkedFirst(s.park("next", "new"))
+
+	_, err := s.store.Attempt(s.Context(), old, takeOne)
+	wantIs(s, err, yekbar.ErrChanged)
+	s.wantNextStillParked()
 }
 
 // A connection that serves one message after the other must not pass the pool's hooks by,
