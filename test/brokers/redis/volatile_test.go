@@ -66,7 +66,7 @@ func TestAPublisherThatStartsInAnOutageChecksTheLogLater(t *testing.T) {
 			return new(net.Dialer).DialContext(ctx, network, address)
 		},
 	})
-	defer client.Close()
+	t.Cleanup(func() { _ = client.Close() })
 
 	p, err := redisbroker.NewPublisher(t.Context(), client, redisbroker.PublisherConfig{MaxSize: 1 << 20, CreateStreams: true})
 	if err != nil {
