@@ -12,10 +12,10 @@ require (
 	github.com/uptrace/bun/dialect/mysqldialect v1.3.0
 	github.com/uptrace/bun/dialect/pgdialect v1.3.0
 	github.com/uptrace/bun/dialect/sqlitedialect v1.3.0
-	github.com/yekbar-go/yekbar v0.0.0-20270106072039-192c50b56d0e
-	github.com/yekbar-go/yekbar/broker/natsbroker v0.0.0-20270106072039-192c50b56d0e
-	github.com/yekbar-go/yekbar/otelyekbar v0.0.0-20270106072039-192c50b56d0e
-	github.com/yekbar-go/yekbar/store/pgxstore v0.0.0-20270106072039-192c50b56d0e
+	github.com/yekbar-go/yekbar v0.0.0-20270106151650-00d52e03da1f
+	github.com/yekbar-go/yekbar/broker/natsbroker v0.0.0-20270106151650-00d52e03da1f
+	github.com/yekbar-go/yekbar/otelyekbar v0.0.0-20270106151650-00d52e03da1f
+	github.com/yekbar-go/yekbar/store/pgxstore v0.0.0-20270106151650-00d52e03da1f
 	go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp v0.72.0
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp v1.48.0
@@ -99,13 +99,13 @@ require (
 	github.com/tmthrgd/go-hex v0.0.0-20190904060850-447a3041c3bc // indirect
 	github.com/vmihailenco/msgpack/v5 v5.4.1 // indirect
 	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
-	github.com/yekbar-go/yekbar/broker/kafkabroker v0.0.0-20270106072039-192c50b56d0e
-	github.com/yekbar-go/yekbar/broker/mqttbroker v0.0.0-20270106072039-192c50b56d0e
-	github.com/yekbar-go/yekbar/broker/rabbitbroker v0.0.0-20270106072039-192c50b56d0e
-	github.com/yekbar-go/yekbar/broker/redisbroker v0.0.0-20270106072039-192c50b56d0e
-	github.com/yekbar-go/yekbar/broker/sqsbroker v0.0.0-20270106072039-192c50b56d0e
-	github.com/yekbar-go/yekbar/gormyekbar v0.0.0-20270106072039-192c50b56d0e
-	github.com/yekbar-go/yekbar/protoyekbar v0.0.0-20270106072039-192c50b56d0e
+	github.com/yekbar-go/yekbar/broker/kafkabroker v0.0.0-20270106151650-00d52e03da1f
+	github.com/yekbar-go/yekbar/broker/mqttbroker v0.0.0-20270106151650-00d52e03da1f
+	github.com/yekbar-go/yekbar/broker/rabbitbroker v0.0.0-20270106151650-00d52e03da1f
+	github.com/yekbar-go/yekbar/broker/redisbroker v0.0.0-20270106151650-00d52e03da1f
+	github.com/yekbar-go/yekbar/broker/sqsbroker v0.0.0-20270106151650-00d52e03da1f
+	github.com/yekbar-go/yekbar/gormyekbar v0.0.0-20270106151650-00d52e03da1f
+	github.com/yekbar-go/yekbar/protoyekbar v0.0.0-20270106151650-00d52e03da1f
 	github.com/zclconf/go-cty v1.14.4 // indirect
 	github.com/zclconf/go-cty-yaml v1.1.0 // indirect
 	go.opentelemetry.io/auto/sdk v1.2.2 // indirect

@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.26.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270106072039-192c50b56d0e
+	github.com/yekbar-go/yekbar v0.0.0-20270106151650-00d52e03da1f
 	gorm.io/gorm v1.31.2
 )
 

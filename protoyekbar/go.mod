@@ -3,6 +3,6 @@ module github.com/yekbar-go/yekbar/protoyekbar
 go 1.25.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270106072039-192c50b56d0e
+	github.com/yekbar-go/yekbar v0.0.0-20270106151650-00d52e03da1f
 	google.golang.org/protobuf v1.36.12
 )

@@ -20,8 +20,8 @@ require (
 	github.com/twmb/franz-go v1.22.3
 	github.com/twmb/franz-go/pkg/kadm v1.20.0
 	github.com/twmb/franz-go/pkg/kmsg v1.15.1
-	github.com/yekbar-go/yekbar v0.0.0-20270106072039-192c50b56d0e
-	github.com/yekbar-go/yekbar/broker/sqsbroker v0.0.0-20270106072039-192c50b56d0e
+	github.com/yekbar-go/yekbar v0.0.0-20270106151650-00d52e03da1f
+	github.com/yekbar-go/yekbar/broker/sqsbroker v0.0.0-20270106151650-00d52e03da1f
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0
 	go.opentelemetry.io/otel/sdk/metric v1.48.0
@@ -125,13 +125,13 @@ require (
 	github.com/remyoudompheng/bigfft v0.0.0-20230129092748-24d4a6f8daec // indirect
 	github.com/riverqueue/river v0.51.2
 	github.com/riverqueue/river/riverdriver/riverpgxv5 v0.51.2
-	github.com/yekbar-go/yekbar/broker/kafkabroker v0.0.0-20270106072039-192c50b56d0e
-	github.com/yekbar-go/yekbar/broker/mqttbroker v0.0.0-20270106072039-192c50b56d0e
-	github.com/yekbar-go/yekbar/broker/natsbroker v0.0.0-20270106072039-192c50b56d0e
-	github.com/yekbar-go/yekbar/broker/rabbitbroker v0.0.0-20270106072039-192c50b56d0e
-	github.com/yekbar-go/yekbar/broker/redisbroker v0.0.0-20270106072039-192c50b56d0e
-	github.com/yekbar-go/yekbar/otelyekbar v0.0.0-20270106072039-192c50b56d0e
-	github.com/yekbar-go/yekbar/store/pgxstore v0.0.0-20270106072039-192c50b56d0e
+	github.com/yekbar-go/yekbar/broker/kafkabroker v0.0.0-20270106151650-00d52e03da1f
+	github.com/yekbar-go/yekbar/broker/mqttbroker v0.0.0-20270106151650-00d52e03da1f
+	github.com/yekbar-go/yekbar/broker/natsbroker v0.0.0-20270106151650-00d52e03da1f
+	github.com/yekbar-go/yekbar/broker/rabbitbroker v0.0.0-20270106151650-00d52e03da1f
+	github.com/yekbar-go/yekbar/broker/redisbroker v0.0.0-20270106151650-00d52e03da1f
+	github.com/yekbar-go/yekbar/otelyekbar v0.0.0-20270106151650-00d52e03da1f
+	github.com/yekbar-go/yekbar/store/pgxstore v0.0.0-20270106151650-00d52e03da1f
 	go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp v0.72.0
 	golang.org/x/crypto v0.58.0 // indirect
 	golang.org/x/sys v0.50.0 // indirect

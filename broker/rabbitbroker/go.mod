@@ -4,5 +4,5 @@ go 1.25.0
 
 require (
 	github.com/rabbitmq/amqp091-go v1.16.0
-	github.com/yekbar-go/yekbar v0.0.0-20270106072039-192c50b56d0e
+	github.com/yekbar-go/yekbar v0.0.0-20270106151650-00d52e03da1f
 )

@@ -18,9 +18,9 @@ require (
 	github.com/twmb/franz-go v1.22.3
 	github.com/twmb/franz-go/pkg/kadm v1.20.0
 	github.com/twmb/franz-go/pkg/kmsg v1.15.1
-	github.com/yekbar-go/yekbar v0.0.0-20270106072039-192c50b56d0e
-	github.com/yekbar-go/yekbar/broker/natsbroker v0.0.0-20270106072039-192c50b56d0e
-	github.com/yekbar-go/yekbar/store/pgxstore v0.0.0-20270106072039-192c50b56d0e
+	github.com/yekbar-go/yekbar v0.0.0-20270106151650-00d52e03da1f
+	github.com/yekbar-go/yekbar/broker/natsbroker v0.0.0-20270106151650-00d52e03da1f
+	github.com/yekbar-go/yekbar/store/pgxstore v0.0.0-20270106151650-00d52e03da1f
 	golang.org/x/term v0.48.0
 	golang.org/x/text v0.44.0
 	modernc.org/sqlite v1.62.0
@@ -64,11 +64,11 @@ require (
 	github.com/nats-io/nkeys v0.4.17 // indirect
 	github.com/ncruces/go-strftime v1.1.0 // indirect
 	github.com/remyoudompheng/bigfft v0.0.0-20230129092748-24d4a6f8daec // indirect
-	github.com/yekbar-go/yekbar/broker/kafkabroker v0.0.0-20270106072039-192c50b56d0e
-	github.com/yekbar-go/yekbar/broker/mqttbroker v0.0.0-20270106072039-192c50b56d0e
-	github.com/yekbar-go/yekbar/broker/rabbitbroker v0.0.0-20270106072039-192c50b56d0e
-	github.com/yekbar-go/yekbar/broker/redisbroker v0.0.0-20270106072039-192c50b56d0e
-	github.com/yekbar-go/yekbar/broker/sqsbroker v0.0.0-20270106072039-192c50b56d0e
+	github.com/yekbar-go/yekbar/broker/kafkabroker v0.0.0-20270106151650-00d52e03da1f
+	github.com/yekbar-go/yekbar/broker/mqttbroker v0.0.0-20270106151650-00d52e03da1f
+	github.com/yekbar-go/yekbar/broker/rabbitbroker v0.0.0-20270106151650-00d52e03da1f
+	github.com/yekbar-go/yekbar/broker/redisbroker v0.0.0-20270106151650-00d52e03da1f
+	github.com/yekbar-go/yekbar/broker/sqsbroker v0.0.0-20270106151650-00d52e03da1f
 	golang.org/x/crypto v0.59.0 // indirect
 	golang.org/x/sync v0.25.0 // indirect
 	golang.org/x/sys v0.50.0 // indirect

@@ -5,7 +5,7 @@ go 1.26.0
 
 require (
 	cloud.google.com/go/pubsub/v2 v2.9.0
-	github.com/yekbar-go/yekbar v0.0.0-20270106072039-192c50b56d0e
+	github.com/yekbar-go/yekbar v0.0.0-20270106151650-00d52e03da1f
 	google.golang.org/api v0.317.0
 	google.golang.org/grpc v1.85.0
 )
