@@ -1,6 +1,6 @@
 module github.com/yekbar-go/yekbar/gormyekbar
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/yekbar-go/yekbar v0.0.0-20270106151650-00d52e03da1f

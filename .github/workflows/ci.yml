@@ -23,7 +23,7 @@ jobs:
     timeout-minutes: 60
     # As root on Debian, the tests install their own servers. --init collects the processes that they kill.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --init --shm-size 1g
     steps:
       - uses: actions/checkout@v5

@@ -20,7 +20,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 150
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --init --shm-size 1g ${{ matrix.rights }}
     steps:
       - uses: actions/checkout@v5
@@ -49,7 +49,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 30
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
     steps:
       - uses: actions/checkout@v5
         with:

@@ -1,11 +1,11 @@
 module github.com/yekbar-go/yekbar/broker/mqttbroker
 
-go 1.26.0
+go 1.27.0
 
 require (
-	github.com/eclipse/paho.golang v0.23.0
+	github.com/eclipse/paho.golang v0.24.0
 	github.com/yekbar-go/yekbar v0.0.0-20270106151650-00d52e03da1f
-	golang.org/x/net v0.61.0
+	golang.org/x/net v0.65.0
 )
 
 require github.com/gorilla/websocket v1.5.3 // indirect

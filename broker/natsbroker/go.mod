@@ -1,9 +1,9 @@
 module github.com/yekbar-go/yekbar/broker/natsbroker
 
-go 1.26.0
+go 1.27.0
 
 require (
-	github.com/nats-io/nats.go v1.55.0
+	github.com/nats-io/nats.go v1.56.0
 	github.com/yekbar-go/yekbar v0.0.0-20270106151650-00d52e03da1f
 )
 

@@ -1,8 +1,8 @@
 module github.com/yekbar-go/yekbar/broker/rabbitbroker
 
-go 1.25.0
+go 1.27.0
 
 require (
-	github.com/rabbitmq/amqp091-go v1.16.0
+	github.com/rabbitmq/amqp091-go v1.17.0
 	github.com/yekbar-go/yekbar v0.0.0-20270106151650-00d52e03da1f
 )

@@ -13,7 +13,7 @@ func Discard(c *sql.Conn) { _ = WithDriver(c, func(any) error { return driver.Er
 
 // WithDriver is c.Raw without its panic. When the context of a *sql.Tx
 // ends, a goroutine of database/sql may close the connection while Raw begins.
-// Raw then finds no connection and panics (Go 1.26). WithDriver returns
+// Raw then finds no connection and panics (Go 1.27). WithDriver returns
 // sql.ErrConnDone.
 func WithDriver(c *sql.Conn, f func(driverConn any) error) (err error) {
 	called := false

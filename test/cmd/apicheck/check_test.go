@@ -13,16 +13,16 @@ import (
 // shop is a repository with a root module, a module below it, and packages that
 // other programs can't import.
 var shop = map[string]string{
-	"go.work":           "go 1.26\n\nuse (\n\t.\n\t./leaf\n\t./cmd/shop\n)\n",
-	"go.mod":            "module example.com/shop\n\ngo 1.26\n",
+	"go.work":           "go 1.27\n\nuse (\n\t.\n\t./leaf\n\t./cmd/shop\n)\n",
+	"go.mod":            "module example.com/shop\n\ngo 1.27\n",
 	"shop.go":           releasedShop,
 	"stock/stock.go":    "package stock\n\nfunc Count(id string) int { return len(id) }\n",
 	"old/old.go":        "package old\n\nfunc Sell() {}\n",
 	"spare/spare.go":    "package spare\n\nfunc Free() {}\n",
 	"internal/i.go":     "package internal\n\nfunc Free() {}\n",
-	"leaf/go.mod":       "module example.com/shop/leaf\n\ngo 1.26\n",
+	"leaf/go.mod":       "module example.com/shop/leaf\n\ngo 1.27\n",
 	"leaf/leaf.go":      "package leaf\n\ntype Leaf struct{}\n\nfunc (*Leaf) Fall() {}\n",
-	"cmd/shop/go.mod":   "module example.com/shop/cmd/shop\n\ngo 1.26\n",
+	"cmd/shop/go.mod":   "module example.com/shop/cmd/shop\n\ngo 1.27\n",
 	"cmd/shop/p/all.go": "package p\n\nfunc Free() {}\n",
 }
 

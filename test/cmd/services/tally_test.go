@@ -44,7 +44,7 @@ func TestCount(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
 			module := t.TempDir()
-			for name, text := range map[string]string{"go.mod": "module shop\ngo 1.26\n", "a_test.go": "package shop\nimport \"testing\"\n" + test.code} {
+			for name, text := range map[string]string{"go.mod": "module shop\ngo 1.27\n", "a_test.go": "package shop\nimport \"testing\"\n" + test.code} {
 				if err := os.WriteFile(filepath.Join(module, name), []byte(text), 0o600); err != nil {
 					t.Fatal(err)
 				}

@@ -34,7 +34,7 @@ func newWorkspace(t *testing.T) string {
 
 	// The module requires nothing, because the workspace has today's requirements.
 	delete(files, "examples/go.mod")
-	files["go.mod"] = []byte("module " + userModule + "\n\ngo 1.26.0\n")
+	files["go.mod"] = []byte("module " + userModule + "\n\ngo 1.27.0\n")
 	files["go.work.sum"] = must.Get(os.ReadFile(filepath.Join(top, "go.work.sum")))
 
 	folder := t.TempDir()

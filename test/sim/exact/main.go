@@ -3,7 +3,7 @@
 //
 // Go's runtime chooses at random in select, among timers that are due together, and in the
 // order of maps. Backoff.Pause uses the global random source. The overlay makes these
-// choices depend on the run alone. It fits Go 1.26, and changes nothing in GOROOT.
+// choices depend on the run alone. It fits Go 1.27, and changes nothing in GOROOT.
 //
 //	exact GOROOT DIRECTORY
 package main
