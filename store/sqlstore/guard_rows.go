@@ -2,6 +2,7 @@ package sqlstore
 
 import (
 	"context"
+	"database/sql"
 	"database/sql/driver"
 	"io"
 	"reflect"
@@ -19,16 +20,18 @@ type guardRows struct {
 	driver.Rows
 	guard      *txGuard // nil: not a handler's query
 	query      string
-	afterClose []func() // each is called once
+	afterClose []func()       // each is called once
+	row        []driver.Value // the present row, unless the driver scans its columns itself
 
 	ctx      context.Context // of a handler's query
 	openedAt [14]uintptr     // its callers
-	begun    bool            // Next was called
-	end      error           // if the guard has ended the rows, Next returns this
+	begun    bool            // NextRow was called
+	end      error           // if the guard has ended the rows, NextRow returns this
 	closed   bool
 }
 
 var (
+	_ driver.RowsColumnScanner              = (*guardRows)(nil)
 	_ driver.RowsNextResultSet              = (*guardRows)(nil)
 	_ driver.RowsColumnTypeScanType         = (*guardRows)(nil)
 	_ driver.RowsColumnTypeDatabaseTypeName = (*guardRows)(nil)
@@ -37,12 +40,27 @@ var (
 	_ driver.RowsColumnTypePrecisionScale   = (*guardRows)(nil)
 )
 
-func (r *guardRows) Next(dest []driver.Value) error {
+// NextRow and ScanColumn take the place of Next, which database/sql then never calls.
+func (r *guardRows) NextRow() error {
 	if r.end != nil {
 		return r.end
 	}
 	r.begun = true
-	return r.note(r.Rows.Next(dest))
+
+	if s, ok := r.Rows.(driver.RowsColumnScanner); ok {
+		return r.note(s.NextRow())
+	}
+	if r.row == nil {
+		r.row = make([]driver.Value, len(r.Columns()))
+	}
+	return r.note(r.Next(r.row))
+}
+
+func (r *guardRows) ScanColumn(scan driver.ScanContext, i int, dest any) error {
+	if s, ok := r.Rows.(driver.RowsColumnScanner); ok {
+		return s.ScanColumn(scan, i, dest)
+	}
+	return sql.ConvertAssign(scan, dest, r.row[i])
 }
 
 func (r *guardRows) Close() error {
@@ -82,6 +100,7 @@ func (r *guardRows) HasNextResultSet() bool {
 }
 
 func (r *guardRows) NextResultSet() error {
+	r.row = nil // the next set may have other columns
 	if n, ok := r.Rows.(driver.RowsNextResultSet); ok {
 		return r.note(n.NextResultSet())
 	}

@@ -145,11 +145,7 @@ func (c *guardConn) canWatch(ctx context.Context) bool {
 func (c *guardConn) queryOutside(ctx context.Context, send func() (driver.Rows, error)) (driver.Rows, error) {
 	stop := c.closeIfStuck(ctx)
 	rows, err := send()
-
-	// From Go 1.27 on, the rows of pgx scan their columns themselves, which guardRows would hide.
-	// They need no watch, because pgx obeys its context.
-	_, scansColumns := rows.(interface{ NextRow() error })
-	if err != nil || scansColumns || !c.canWatch(ctx) {
+	if err != nil || !c.canWatch(ctx) {
 		stop()
 		return rows, err
 	}

@@ -36,7 +36,7 @@ func (r *guardRows) closeIfEmpty() (closed bool, err error) {
 	if r.begun {
 		return false, nil
 	}
-	if err := r.Next(make([]driver.Value, len(r.Columns()))); err != io.EOF { //nolint:errorlint // database/sql compares it by identity, too
+	if err := r.NextRow(); err != io.EOF { //nolint:errorlint // database/sql compares it by identity, too
 		return false, err
 	}
 	if r.HasNextResultSet() {
