@@ -84,8 +84,13 @@ func (s store) beginCallChecked(ctx context.Context, consumer, id string, repeat
 
 // The following methods need the lock.
 
-// registeredEffect returns the effect's name, unless the database doesn't know it or is renaming it.
-func (w *world) registeredEffect() (name string, ok bool) {
+// changeableEffect returns the effect's name, if a person can change it at once. The database must
+// know it, and must not be renaming it.
+func (w *world) changeableEffect() (name string, ok bool) {
+	if w.orders.db.mayBlockAWrite() {
+		return "", false
+	}
+
 	name = w.storedName(effectRole)
 	return name, slices.ContainsFunc(must.Get(w.orders.db.Consumers(background)), func(c yekbar.ConsumerStatus) bool {
 		return c.Name == name && c.Subscription == effect.Subscription && c.PausedBy != settings.Renamed()
@@ -93,14 +98,14 @@ func (w *world) registeredEffect() (name string, ok bool) {
 }
 
 func (w *world) pauseEffect() {
-	if name, ok := w.registeredEffect(); ok {
+	if name, ok := w.changeableEffect(); ok {
 		w.log("*** a person pauses %s to be safe", name)
 		must.Get(0, w.orders.db.SetPaused(background, name, true, person))
 	}
 }
 
 func (w *world) tryToResumeEffect() {
-	name, ok := w.registeredEffect()
+	name, ok := w.changeableEffect()
 	if !ok || !w.alarmed {
 		return
 	}
@@ -114,7 +119,7 @@ func (w *world) tryToResumeEffect() {
 // resumeAsEarlierRelease ends the effect's pause, like a program that doesn't know the alarm. For
 // that moment it gives the effect another subscription, so that the store allows it.
 func (w *world) resumeAsEarlierRelease() {
-	name, ok := w.registeredEffect()
+	name, ok := w.changeableEffect()
 	if !ok {
 		return
 	}

@@ -78,7 +78,12 @@ type Database struct {
 	bySQL   func(ctx context.Context, tx any, topic, key, payload, options string) error
 	turn    chan struct{} // see inTurn
 	isCopy  bool          // see dump.go; it needs the lock
+	open    int           // the calls of attempt that are under way; it needs the lock
 }
+
+// mayBlockAWrite reports whether a write could have to wait for a handler, as on SQLite. Such a write
+// would wait for ever under the lock, which the handler needs too. It needs the lock.
+func (db *Database) mayBlockAWrite() bool { return db.bySQL != nil && db.open > 0 }
 
 // Database returns the tables for Run.
 func (t Tables[Tx]) Database() *Database {
@@ -159,6 +164,7 @@ func (s store) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(conte
 	p.locked(func() { wasAway = time.Since(p.askedAt) > heardFor })
 	claimed, err := call(ctx, p, transactions, "claim "+what, func(ctx context.Context) ([]yekbar.Claimed, error) {
 		counter := s.beginCounter(ctx)
+		p.locked(func() { s.open++ })
 		claimed, err := s.attempt(ctx, claims, func(ctx context.Context, tx any, fresh []int) error {
 			own = tx
 			defer p.offerCounter(tx, counter)()
@@ -174,6 +180,7 @@ func (s store) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(conte
 			return p.commitCounter(counter)
 		})
 		p.locked(func() {
+			s.open--
 			skipped := s.noteSkipped(ctx, claims, claimed)
 			for _, f := range p.onCommit[own] {
 				if err == nil {
