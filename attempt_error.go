@@ -93,8 +93,7 @@ func timeoutError(limit time.Duration, err error) error {
 
 	// The place at which the handler was late, or has then panicked, stays known.
 	place := stack.PlaceOf(err)
-	var panicked *PanicError
-	if errors.As(err, &panicked) {
+	if panicked, ok := errors.AsType[*PanicError](err); ok {
 		place = stack.Parse(panicked.Stack).PanicPlace()
 	}
 	return stack.WithPlace(timeout, place)

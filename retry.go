@@ -92,8 +92,7 @@ func asksForRetry(err error) bool {
 
 // RetryPause returns the pause that RetryAfter marked err with.
 func RetryPause(err error) (time.Duration, bool) {
-	var r *retryAfterError
-	if errors.As(err, &r) {
+	if r, ok := errors.AsType[*retryAfterError](err); ok {
 		return r.after, true
 	}
 	return 0, false

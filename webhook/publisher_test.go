@@ -209,8 +209,7 @@ func TestPublisherMapsAnswers(t *testing.T) {
 		"cut":     func(err error) bool { return errors.Is(err, broker.ErrOutage) },
 	} {
 		err := p.Publish(t.Context(), []*yekbar.Message{{ID: "m", Topic: topic}})
-		var part *broker.PublishError
-		if errors.As(err, &part) {
+		if part, ok := errors.AsType[*broker.PublishError](err); ok {
 			err = part.Failed[0]
 		}
 		if (err == nil) != (topic == "ok") || !right(err) {

@@ -156,8 +156,7 @@ func (s *sender) accept(m *yekbar.Message) error {
 				return
 			}
 			if yekbar.IsPermanent(err) {
-				var part *broker.PublishError
-				if errors.As(err, &part) {
+				if part, ok := errors.AsType[*broker.PublishError](err); ok {
 					err = part.Failed[0]
 				}
 				refused <- err

@@ -39,8 +39,7 @@ func Conceal(raw string, err error) error {
 
 	// A library can quote a clear password only together with its surroundings.
 	text := err.Error()
-	var withURL *url.Error
-	if errors.As(err, &withURL) {
+	if withURL, ok := errors.AsType[*url.Error](err); ok {
 		text = strings.ReplaceAll(text, strconv.Quote(withURL.URL), "the URL")
 	}
 	login, _ := splitLogin(raw)

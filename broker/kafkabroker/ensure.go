@@ -57,7 +57,7 @@ func ensureTopics(ctx context.Context, c TopicConfig, mayHaveGrown bool) error {
 
 	settings := map[string]*string{}
 	for _, name := range slices.Sorted(maps.Keys(c.Settings)) {
-		settings[name] = kadm.StringPtr(c.Settings[name])
+		settings[name] = new(c.Settings[name])
 	}
 
 	// -1 asks for the broker's default.
@@ -123,7 +123,7 @@ func checkTopics(ctx context.Context, b *kgo.Broker, c TopicConfig, mayHaveGrown
 	request := kmsg.NewPtrMetadataRequest()
 	for _, name := range c.Topics {
 		topic := kmsg.NewMetadataRequestTopic()
-		topic.Topic = kmsg.StringPtr(name)
+		topic.Topic = new(name)
 		request.Topics = append(request.Topics, topic)
 	}
 

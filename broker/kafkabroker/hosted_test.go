@@ -85,7 +85,7 @@ func (h hostedServer) answer(request kmsg.Request) kmsg.Response {
 	case *kmsg.MetadataResponse:
 		r.Brokers = []kmsg.MetadataResponseBroker{{Host: h.address.IP.String(), Port: int32(h.address.Port)}}
 		r.ControllerID = 0
-		r.Topics = []kmsg.MetadataResponseTopic{{Topic: kmsg.StringPtr("orders"), Partitions: make([]kmsg.MetadataResponseTopicPartition, 1)}}
+		r.Topics = []kmsg.MetadataResponseTopic{{Topic: new("orders"), Partitions: make([]kmsg.MetadataResponseTopicPartition, 1)}}
 	case *kmsg.InitProducerIDResponse:
 		r.ProducerID = 1
 	case *kmsg.DescribeConfigsResponse:

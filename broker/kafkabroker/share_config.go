@@ -162,7 +162,7 @@ func writeShareSettings(ctx context.Context, client *kgo.Client, c ShareConfig) 
 	for name, value := range c.settings() {
 		setting := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
 		setting.Name = name
-		setting.Value = kmsg.StringPtr(value)
+		setting.Value = new(value)
 		resource.Configs = append(resource.Configs, setting)
 	}
 

@@ -13,8 +13,6 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 )
 
-func ptr[T any](v T) *T { return &v }
-
 // NewSource returns an error if the server grants less than the subscription needs.
 // The error says what to change.
 func TestLessGrantedIsRefused(t *testing.T) {
@@ -27,11 +25,11 @@ func TestLessGrantedIsRefused(t *testing.T) {
 		want    string
 	}{
 		"QoS 0 for the subscription": {func(*packets.Properties) {}, 0, plain, "max_qos"},
-		"QoS 0 for the client":       {func(p *packets.Properties) { p.MaximumQOS = ptr(byte(0)) }, 1, plain, "max_qos"},
-		"no shared subscriptions":    {func(p *packets.Properties) { p.SharedSubAvailable = ptr(byte(0)) }, 1, func(c *SourceConfig) { c.Group = "g" }, "leave out Group"},
-		"no wildcards":               {func(p *packets.Properties) { p.WildcardSubAvailable = ptr(byte(0)) }, 1, plain, "name each topic"},
-		"no retained messages":       {func(p *packets.Properties) { p.RetainAvailable = ptr(byte(0)) }, 1, func(c *SourceConfig) { c.Retained = true }, "leave out Retained"},
-		"a shorter session":          {func(p *packets.Properties) { p.SessionExpiryInterval = ptr(uint32(60)) }, 1, func(c *SourceConfig) { c.SessionExpiry = time.Hour }, "SessionExpiry is 1h0m0s: set it to 1m0s"},
+		"QoS 0 for the client":       {func(p *packets.Properties) { p.MaximumQOS = new(byte(0)) }, 1, plain, "max_qos"},
+		"no shared subscriptions":    {func(p *packets.Properties) { p.SharedSubAvailable = new(byte(0)) }, 1, func(c *SourceConfig) { c.Group = "g" }, "leave out Group"},
+		"no wildcards":               {func(p *packets.Properties) { p.WildcardSubAvailable = new(byte(0)) }, 1, plain, "name each topic"},
+		"no retained messages":       {func(p *packets.Properties) { p.RetainAvailable = new(byte(0)) }, 1, func(c *SourceConfig) { c.Retained = true }, "leave out Retained"},
+		"a shorter session":          {func(p *packets.Properties) { p.SessionExpiryInterval = new(uint32(60)) }, 1, func(c *SourceConfig) { c.SessionExpiry = time.Hour }, "SessionExpiry is 1h0m0s: set it to 1m0s"},
 		"not authorized":             {func(*packets.Properties) {}, 0x87, plain, "not authorized"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -62,7 +60,7 @@ func TestDefaultExpiryAcceptsLess(t *testing.T) {
 	t.Parallel()
 	f := startFake(t, func(_ *client, _, answer *packets.ControlPacket) {
 		if a, ok := answer.Content.(*packets.Connack); ok {
-			a.Properties.SessionExpiryInterval = ptr(uint32(60))
+			a.Properties.SessionExpiryInterval = new(uint32(60))
 		}
 	})
 	var said log
@@ -130,7 +128,7 @@ func TestPublisherWithoutQoS1(t *testing.T) {
 		switch got.Type {
 		case packets.CONNECT:
 			if lowers.Load() {
-				answer.Content.(*packets.Connack).Properties.MaximumQOS = ptr(byte(0))
+				answer.Content.(*packets.Connack).Properties.MaximumQOS = new(byte(0))
 			}
 		case packets.PUBLISH:
 			if !lowers.Swap(true) {

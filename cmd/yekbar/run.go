@@ -131,8 +131,7 @@ func (p *program) parser() (*kong.Kong, error) {
 // fail prints err and returns the exit status: that of a *statusError, otherwise
 // the given one.
 func (p *program) fail(err error, status int) int {
-	var s *statusError
-	if errors.As(err, &s) {
+	if s, ok := errors.AsType[*statusError](err); ok {
 		status = s.status
 		if s.err == nil {
 			return status

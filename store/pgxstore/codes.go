@@ -30,8 +30,7 @@ const (
 // serverError returns the server's error in err. It returns nil if err has another origin, such
 // as the network.
 func serverError(err error) *pgconn.PgError {
-	var pgErr *pgconn.PgError
-	if errors.As(err, &pgErr) {
+	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok {
 		return pgErr
 	}
 	return nil

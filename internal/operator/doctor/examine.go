@@ -165,8 +165,7 @@ func (e *examination) list(check, text string, args ...any) (rows [][]string) {
 
 func (e *examination) connect() bool {
 	err := dbadmin.Reach(e.ctx, e.SQL)
-	var refused *dbadmin.ConnectError
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*dbadmin.ConnectError](err); ok {
 		e.add("connection", Problem, refused.Mend, "%v", err)
 	}
 	return err == nil

@@ -55,14 +55,12 @@ var All = []Kind{
 
 // Of returns the facts of an error.
 func Of(err error) Facts {
-	var panicked *yekbar.PanicError
-	if errors.As(err, &panicked) {
+	if panicked, ok := errors.AsType[*yekbar.PanicError](err); ok {
 		return Facts{Kind: Panic, Place: stack.Parse(panicked.Stack).PanicPlace()}.checked()
 	}
 
 	var f Facts
-	var marked *markedError
-	if errors.As(err, &marked) {
+	if marked, ok := errors.AsType[*markedError](err); ok {
 		f = marked.facts
 	} else {
 		f.Code = databaseCode(err)

@@ -17,8 +17,7 @@ func (e *placedError) Unwrap() error { return e.error }
 
 // PlaceOf returns the place that WithPlace has given to err, or "".
 func PlaceOf(err error) string {
-	var placed *placedError
-	if errors.As(err, &placed) {
+	if placed, ok := errors.AsType[*placedError](err); ok {
 		return placed.place
 	}
 	return ""

@@ -19,8 +19,7 @@ import (
 // State returns the SQLSTATE code of PostgreSQL. It understands every driver whose
 // errors have a method SQLState, such as pgx and lib/pq.
 func State(err error) (string, bool) {
-	var s stateError
-	if errors.As(err, &s) {
+	if s, ok := errors.AsType[stateError](err); ok {
 		return s.SQLState(), true
 	}
 	return "", false
@@ -72,8 +71,7 @@ func StateOrNumber(err error) string {
 
 // Cause returns the database's own error that err wraps, or err if there is none.
 func Cause(err error) error {
-	var s stateError
-	if errors.As(err, &s) {
+	if s, ok := errors.AsType[stateError](err); ok {
 		return s
 	}
 	for _, t := range []errorType{mysqlError, mattnError, moderncError} {

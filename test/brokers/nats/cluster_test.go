@@ -140,8 +140,7 @@ func publishUntil(t *testing.T, p broker.Publisher, topic string, stop <-chan st
 				t.Errorf("publishing: %v", err)
 				return n
 			}
-			var part *broker.PublishError
-			if errors.As(err, &part) {
+			if part, ok := errors.AsType[*broker.PublishError](err); ok {
 				var rest []*yekbar.Message
 				for i, m := range ms {
 					if _, failed := part.Failed[i]; failed {

@@ -208,8 +208,7 @@ func publishOverOutages(t testing.TB, p broker.Publisher, ms []*yekbar.Message) 
 		if !errors.Is(err, broker.ErrOutage) {
 			t.Fatal(err)
 		}
-		var part *broker.PublishError
-		if errors.As(err, &part) {
+		if part, ok := errors.AsType[*broker.PublishError](err); ok {
 			var rest []*yekbar.Message
 			for i, m := range ms {
 				if _, failed := part.Failed[i]; failed {

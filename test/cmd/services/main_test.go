@@ -64,8 +64,7 @@ func folder(t *testing.T) string {
 
 // status returns the exit status of a program, or -1 if it didn't end by itself.
 func status(err error) int {
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return exit.ExitCode()
 	}
 	return -1

@@ -62,8 +62,7 @@ func prometheusProgram(t testing.TB) string {
 	}
 
 	prefix, err := condaPrefix(kindPrometheus, Newest)
-	var missing *MissingError
-	if errors.As(err, &missing) {
+	if missing, ok := errors.AsType[*MissingError](err); ok {
 		err = &MissingError{Kind: kindPrometheus, What: "no program prometheus in PATH, and " + missing.What, Package: "prometheus"}
 	}
 	need(t, err)

@@ -155,9 +155,8 @@ func (s *spreadPublisher) Publish(ctx context.Context, ms []*yekbar.Message) err
 				}
 			}
 			err := p.Publish(ctx, mine)
-			var part *broker.PublishError
 			for n, i := range at {
-				if errors.As(err, &part) {
+				if part, ok := errors.AsType[*broker.PublishError](err); ok {
 					errs[i] = part.Failed[n]
 				} else {
 					errs[i] = err

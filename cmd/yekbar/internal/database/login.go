@@ -106,8 +106,7 @@ func checkOptions(u *brokerurl.URL, refuse func(name string) bool, ofDriver ...s
 	for _, name := range slices.Concat(credentialOptions, tlsOptions, ofDriver) {
 		picked.String(name, "")
 	}
-	var wrong *brokerurl.Error
-	if errors.As(picked.Done(), &wrong) {
+	if wrong, ok := errors.AsType[*brokerurl.Error](picked.Done()); ok {
 		wrong.Name = u.Name()
 		return fmt.Errorf("%w. The driver's other options and the server's settings work too; write them before a password", wrong)
 	}

@@ -213,8 +213,7 @@ func (q *shopQueue) publishAll(ctx context.Context, ms []*yekbar.Message, publis
 		ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 		defer cancel()
 		err := publish(ctx, ms)
-		var part *broker.PublishError
-		if errors.As(err, &part) {
+		if part, ok := errors.AsType[*broker.PublishError](err); ok {
 			ms = unconfirmed(ms, part.Confirmed)
 		}
 		if err != nil {

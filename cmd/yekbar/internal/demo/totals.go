@@ -30,8 +30,7 @@ func openTotals(path string) (*totalsFile, error) {
 	}
 	f, err := os.CreateTemp(filepath.Dir(path), ".yekbar-totals-*")
 	if err != nil {
-		var cause *os.PathError // it names the temporary file, which the user doesn't know
-		if errors.As(err, &cause) {
+		if cause, ok := errors.AsType[*os.PathError](err); ok {
 			err = cause.Err
 		}
 		return nil, fmt.Errorf("--totals %s: can't create a file there: %w", path, err)

@@ -37,8 +37,7 @@ type Line struct {
 
 // Parse reads an order from JSON. It ignores unknown fields.
 func Parse(text []byte) (*Order, error) {
-	var place *textfile.Error
-	if errors.As(textfile.Check(text), &place) {
+	if place, ok := errors.AsType[*textfile.Error](textfile.Check(text)); ok {
 		return nil, fmt.Errorf("column %d: %s", place.Column, place.Problem)
 	}
 	var raw struct {

@@ -36,13 +36,13 @@ func TestParseRefuses(t *testing.T) {
 		`{}`:               `no "invoice"`,
 		`{"invoice":7}`:    `"invoice" is number, not a string`,
 		`{"invoice":" "}`:  "invoice is blank",
-		`{"invoice":"` + strings.Repeat("x", 256) + `"}`: "invoice has 256 bytes",
-		`{"invoice":"a\u0000b"}`:                         "control character",
-		"{\"invoice\":\"\xff\"}":                         "column 13: byte FF is not UTF-8",
-		`{"invoice":"1 "}`:                               `invoice "1 " begins or ends with white space`,
-		`{"invoice":"1"}`:                                `invoice "1" has no "lines"`,
-		`{"invoice":"1","lines":[]}`:                     `invoice "1" has no "lines"`,
-		`{"invoice":"1","lines":[{}]}`:                   `invoice "1", order line 1: no "sku"`,
+		`{"invoice":"` + strings.Repeat("x", 256) + `"}`:                        "invoice has 256 bytes",
+		`{"invoice":"a\u0000b"}`:                                                "control character",
+		"{\"invoice\":\"\xff\"}":                                                "column 13: byte FF is not UTF-8",
+		`{"invoice":"1 "}`:                                                      `invoice "1 " begins or ends with white space`,
+		`{"invoice":"1"}`:                                                       `invoice "1" has no "lines"`,
+		`{"invoice":"1","lines":[]}`:                                            `invoice "1" has no "lines"`,
+		`{"invoice":"1","lines":[{}]}`:                                          `invoice "1", order line 1: no "sku"`,
 		`{"invoice":"1","lines":[{"sku":"a","quantity":1},{"sku":"b"}]}`:        `order line 2: no "quantity"`,
 		`{"invoice":"1","lines":[{"sku":"a","quantity":1.5}]}`:                  `"lines.quantity" is number 1.5, not a whole number`,
 		`{"invoice":"1","lines":[{"sku":"a","quantity":"6"}]}`:                  `"lines.quantity" is string, not a whole number`,
@@ -75,10 +75,9 @@ func TestReaderNamesTheLineAndGoesOn(t *testing.T) {
 			n := 0
 			for {
 				_, _, err := r.Next()
-				var line *LineError
 				if errors.Is(err, io.EOF) {
 					break
-				} else if errors.As(err, &line) {
+				} else if line, ok := errors.AsType[*LineError](err); ok {
 					bad = append(bad, line.Line)
 				} else if err != nil {
 					t.Fatal(err)
