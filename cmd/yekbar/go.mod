@@ -18,14 +18,14 @@ require (
 	github.com/twmb/franz-go v1.22.6
 	github.com/twmb/franz-go/pkg/kadm v1.20.1
 	github.com/twmb/franz-go/pkg/kmsg v1.15.3
-	github.com/yekbar-go/yekbar v0.0.0-20270106151650-00d52e03da1f
-	github.com/yekbar-go/yekbar/broker/kafkabroker v0.0.0-20270106151650-00d52e03da1f
-	github.com/yekbar-go/yekbar/broker/mqttbroker v0.0.0-20270106151650-00d52e03da1f
-	github.com/yekbar-go/yekbar/broker/natsbroker v0.0.0-20270106151650-00d52e03da1f
-	github.com/yekbar-go/yekbar/broker/rabbitbroker v0.0.0-20270106151650-00d52e03da1f
-	github.com/yekbar-go/yekbar/broker/redisbroker v0.0.0-20270106151650-00d52e03da1f
-	github.com/yekbar-go/yekbar/broker/sqsbroker v0.0.0-20270106151650-00d52e03da1f
-	github.com/yekbar-go/yekbar/store/pgxstore v0.0.0-20270106151650-00d52e03da1f
+	github.com/yekbar-go/yekbar v0.0.0-20270107214839-4906ccb2db4b
+	github.com/yekbar-go/yekbar/broker/kafkabroker v0.0.0-20270107214839-4906ccb2db4b
+	github.com/yekbar-go/yekbar/broker/mqttbroker v0.0.0-20270107214839-4906ccb2db4b
+	github.com/yekbar-go/yekbar/broker/natsbroker v0.0.0-20270107214839-4906ccb2db4b
+	github.com/yekbar-go/yekbar/broker/rabbitbroker v0.0.0-20270107214839-4906ccb2db4b
+	github.com/yekbar-go/yekbar/broker/redisbroker v0.0.0-20270107214839-4906ccb2db4b
+	github.com/yekbar-go/yekbar/broker/sqsbroker v0.0.0-20270107214839-4906ccb2db4b
+	github.com/yekbar-go/yekbar/store/pgxstore v0.0.0-20270107214839-4906ccb2db4b
 	golang.org/x/term v0.49.0
 	golang.org/x/text v0.45.0
 	modernc.org/sqlite v1.64.0
@@ -34,29 +34,29 @@ require (
 require (
 	filippo.io/edwards25519 v1.2.0 // indirect
 	github.com/antithesishq/antithesis-sdk-go v0.9.0-default-no-op // indirect
-	github.com/aws/aws-sdk-go-v2/config v1.33.19 // indirect
-	github.com/aws/aws-sdk-go-v2/credentials v1.21.1 // indirect
-	github.com/aws/aws-sdk-go-v2/feature/ec2/imds v1.20.9 // indirect
-	github.com/aws/aws-sdk-go-v2/internal/configsources v1.5.23 // indirect
-	github.com/aws/aws-sdk-go-v2/internal/endpoints/v2 v2.8.23 // indirect
-	github.com/aws/aws-sdk-go-v2/internal/v4a v1.5.12 // indirect
-	github.com/aws/aws-sdk-go-v2/service/internal/accept-encoding v1.13.25 // indirect
-	github.com/aws/aws-sdk-go-v2/service/internal/presigned-url v1.14.12 // indirect
-	github.com/aws/aws-sdk-go-v2/service/signin v1.13.1 // indirect
-	github.com/aws/aws-sdk-go-v2/service/sso v1.39.5 // indirect
-	github.com/aws/aws-sdk-go-v2/service/ssooidc v1.44.5 // indirect
-	github.com/aws/aws-sdk-go-v2/service/sts v1.52.0 // indirect
+	github.com/aws/aws-sdk-go-v2/config v1.34.7 // indirect
+	github.com/aws/aws-sdk-go-v2/credentials v1.22.7 // indirect
+	github.com/aws/aws-sdk-go-v2/feature/ec2/imds v1.20.21 // indirect
+	github.com/aws/aws-sdk-go-v2/internal/configsources v1.5.24 // indirect
+	github.com/aws/aws-sdk-go-v2/internal/endpoints/v2 v2.8.24 // indirect
+	github.com/aws/aws-sdk-go-v2/internal/v4a v1.5.24 // indirect
+	github.com/aws/aws-sdk-go-v2/service/internal/accept-encoding v1.13.35 // indirect
+	github.com/aws/aws-sdk-go-v2/service/internal/presigned-url v1.14.24 // indirect
+	github.com/aws/aws-sdk-go-v2/service/signin v1.16.7 // indirect
+	github.com/aws/aws-sdk-go-v2/service/sso v1.41.7 // indirect
+	github.com/aws/aws-sdk-go-v2/service/ssooidc v1.46.7 // indirect
+	github.com/aws/aws-sdk-go-v2/service/sts v1.57.7 // indirect
 	github.com/aws/smithy-go v1.34.0 // indirect
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
 	github.com/dustin/go-humanize v1.1.0 // indirect
-	github.com/eclipse/paho.golang v0.23.0 // indirect
+	github.com/eclipse/paho.golang v0.24.0 // indirect
 	github.com/emersion/go-sasl v0.0.0-20241020182733-b788ff22d5a6 // indirect
 	github.com/google/go-tpm v0.9.8 // indirect
 	github.com/gorilla/websocket v1.5.3 // indirect
 	github.com/jackc/pgpassfile v1.0.0 // indirect
 	github.com/jackc/pgservicefile v0.0.0-20240606120523-5a60cdf6a761 // indirect
 	github.com/jackc/puddle/v2 v2.2.4 // indirect
-	github.com/klauspost/compress v1.21.0 // indirect
+	github.com/klauspost/compress v1.21.1 // indirect
 	github.com/mattn/go-isatty v0.0.24 // indirect
 	github.com/minio/highwayhash v1.0.4 // indirect
 	github.com/nats-io/jwt/v2 v2.9.1 // indirect
@@ -66,7 +66,7 @@ require (
 	github.com/remyoudompheng/bigfft v0.0.0-20230129092748-24d4a6f8daec // indirect
 	go.uber.org/atomic v1.12.0 // indirect
 	golang.org/x/crypto v0.61.0 // indirect
-	golang.org/x/net v0.64.0 // indirect
+	golang.org/x/net v0.65.0 // indirect
 	golang.org/x/sync v0.25.0 // indirect
 	golang.org/x/sys v0.51.0 // indirect
 	golang.org/x/time v0.16.0 // indirect
