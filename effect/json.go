@@ -63,7 +63,7 @@ func ThenJSON[Tx, Planned, Answer any](then func(ctx context.Context, tx Tx, c *
 
 func decode[T any](what string, text []byte) (v T, err error) {
 	if err := json.Unmarshal(text, &v); err != nil {
-		return v, yekbar.Permanent(fmt.Errorf("the %s is not JSON of type %T: %w", what, v, jsonscan.WithoutValues(err)))
+		return v, yekbar.Permanent(fmt.Errorf("the %s is not JSON of type %T: %w", what, v, jsonscan.WithoutValues[T](err)))
 	}
 	return v, nil
 }
