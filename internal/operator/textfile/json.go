@@ -22,8 +22,8 @@ func CheckJSON(text []byte) error {
 	if err := json.Unmarshal(text, &value); !errors.As(err, &syntax) {
 		return err
 	}
-	at := int(syntax.Offset) - 1 // Offset is the number of bytes read, including the wrong one
-	c, _ := utf8.DecodeRune(text[at:])
+	c, size := utf8.DecodeLastRune(text[:syntax.Offset]) // Offset is after the wrong character
+	at := int(syntax.Offset) - size
 	before := bytes.TrimRight(text[:at], " \t\r\n")
 	switch {
 	case strings.ContainsRune("}]", c) && bytes.HasSuffix(before, []byte(",")):
