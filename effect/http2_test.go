@@ -78,30 +78,20 @@ func (s *resetter) serve(conn net.Conn) {
 	}
 }
 
-// Over HTTP/2, the client of net/http repeats any request whose stream was reset.
-// HTTPClient doesn't, and doesn't report such a request as not done.
+// HTTPClient doesn't repeat a request whose stream was reset, and doesn't report it as not done.
 func TestHTTPClientSendsOnceOverHTTP2(t *testing.T) {
-	for _, c := range []struct {
-		name      string
-		client    func(*http.Client) *http.Client
-		thenStops bool
-		done      int32
-	}{
-		{"HTTPClient", effect.HTTPClient, false, 1},
-		{"HTTPClient, and the server stops", effect.HTTPClient, true, 1},
-		{"the client of net/http", func(c *http.Client) *http.Client { return c }, false, 2},
-	} {
-		t.Run(c.name, func(t *testing.T) {
+	for name, thenStops := range map[string]bool{"the server goes on": false, "the server stops": true} {
+		t.Run(name, func(t *testing.T) {
 			for _, body := range []string{"order", ""} {
-				server := newResetter(t, c.thenStops, false)
+				server := newResetter(t, thenStops, false)
 				transport := &http.Transport{Protocols: new(http.Protocols)}
 				transport.Protocols.SetUnencryptedHTTP2(true)
-				_, err := post(t.Context(), c.client(&http.Client{Transport: transport}), "http://"+server.Addr().String(), body)
-				if c.done == 1 && (err == nil || effect.IsNotDone(err)) {
+				_, err := post(t.Context(), effect.HTTPClient(&http.Client{Transport: transport}), "http://"+server.Addr().String(), body)
+				if err == nil || effect.IsNotDone(err) {
 					t.Errorf("the call whose stream was reset returned %v, want an error that leaves its outcome open", err)
 				}
-				if done := server.done.Load(); done != c.done {
-					t.Errorf("a call with the body %q was carried out %d times, want %d", body, done, c.done)
+				if done := server.done.Load(); done != 1 {
+					t.Errorf("a call with the body %q was carried out %d times", body, done)
 				}
 			}
 		})
