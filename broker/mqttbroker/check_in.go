@@ -279,9 +279,9 @@ func (p report) byClockOf(now time.Time) report {
 	return p
 }
 
-// doneUntil returns entry.Done, or the zero time if the source can't tell. MQTT dates no message.
-// But a server sends each message at once, unless the window is full or a backlog comes first.
-// s.mu is held.
+// doneUntil returns the time before which all messages that have arrived are handled, or the zero
+// time if that says nothing about when they were published. MQTT dates no message. But a server
+// sends each message at once, unless the window is full or a backlog comes first. s.mu is held.
 func (s *Source) doneUntil() time.Time {
 	if !s.facts.isSubscribed {
 		return time.Time{}

@@ -26,6 +26,9 @@ const (
 	runsWithin = 3 * checkInEvery
 	// busyWithin is the same for a process that is known to get messages with ordering keys.
 	busyWithin = 3 * time.Second
+	// inTransit is how long a message may take from the server to a process that is not behind. It
+	// also covers the error in turning the process's times into the database's.
+	inTransit = time.Second
 	// longestAbsence is how long messages may wait in a session without a process, before the
 	// other processes report them. A deploy or a restart takes less.
 	longestAbsence = 10 * time.Minute
@@ -105,8 +108,11 @@ func (r *roster) checkIn(p report, now time.Time) {
 	own.Since = previous.Since
 	own.Seen = previous.Seen
 	own.Steady = p.Done
-	if !p.Done.IsZero() && previous.Steady.After(p.Connected) {
-		own.Steady = previous.Steady
+	if !p.Done.IsZero() {
+		own.Done = p.Done.Add(-inTransit) // the process knows only when messages have arrived
+		if previous.Steady.After(p.Connected) {
+			own.Steady = previous.Steady
+		}
 	}
 	if p.isConnected {
 		own.Seen = now

@@ -73,6 +73,9 @@ func (s *story) stop(id string) bool {
 	p := s.processes[id]
 	p.State = stopping
 	s.checkIn(id)
+	if p.Group == "" && s.roster().isNeeded(id, s.now) { // as HandOver waits
+		s.now = s.now.Add(inTransit)
+	}
 
 	p.State = stopped
 	if p.Group != "" && s.roster().mayLeave(id, s.now) {
@@ -256,6 +259,7 @@ func TestAReplicaIsNeededUntilAnotherOneHasCaughtUp(t *testing.T) {
 	s.behind = ""
 	s.checkIn("b")
 	want(true, "before it has handled what the other one may lack")
+	s.now = s.now.Add(inTransit)
 	s.checkIn("a")
 	want(false, "after that")
 }
@@ -289,5 +293,25 @@ func TestTheBookmarkStaysSmall(t *testing.T) {
 	s.want()
 	if len(s.bookmark) > 16<<10 {
 		t.Errorf("the bookmark has %d bytes", len(s.bookmark))
+	}
+}
+
+// The first process has no unhandled message when the second one connects. But one may be on its
+// way, and the second session lacks it.
+func TestAMessageOnItsWayIsNotTakenForHandled(t *testing.T) {
+	s := newStory(t, "")
+	s.connect("a", noSession)
+	s.pass(time.Minute)
+	s.connect("b", noSession)
+
+	s.checkIn("a")
+	if r := s.roster(); !r.mustFollow("b", 0, s.now) || !r.isNeeded("a", s.now) {
+		t.Error("b may overtake a, or a may stop")
+	}
+
+	s.now = s.now.Add(inTransit)
+	s.checkIn("a")
+	if r := s.roster(); r.mustFollow("b", 0, s.now) || r.isNeeded("a", s.now) {
+		t.Error("one process still waits for the other")
 	}
 }
