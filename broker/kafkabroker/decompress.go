@@ -105,15 +105,3 @@ func (l batchLimit) hasTooManyParts(batch []byte) bool {
 	}
 	return false
 }
-
-// A failureWatch is a decompressor that remembers its last error. The client library drops that
-// error if the fetch has records before the batch.
-type failureWatch struct {
-	kgo.Decompressor
-	err error
-}
-
-func (w *failureWatch) Decompress(batch []byte, codec kgo.CompressionCodecType) (records []byte, err error) {
-	records, w.err = w.Decompressor.Decompress(batch, codec)
-	return records, w.err
-}

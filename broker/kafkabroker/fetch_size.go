@@ -11,7 +11,7 @@ import (
 )
 
 // errNoRoom refuses to decompress a batch. The client library keeps the partition's records
-// before that batch, and fetches the rest again. It reports the error only if there are none.
+// before that batch, returns them with the error, and fetches the rest again after a pause.
 var errNoRoom = errors.New("the fetch has used up its memory")
 
 // errRefusalDelayed stands for kgo.ErrMaxDecompress while earlier messages may be unfinished. The

@@ -29,14 +29,14 @@ func TestRefusedBatchesAreFetchedAgain(t *testing.T) {
 		return kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: offset, DisableCRCValidation: true}, &fetch, sizer, nil)
 	}
 
-	if f, next := readFrom(0); f.Err != nil || len(f.Records) != 16 || next != 16 {
-		t.Errorf("got %d records, the offset %d and %v, want 16 of both", len(f.Records), next, f.Err)
+	if f, next := readFrom(0); !errors.Is(f.Err, errNoRoom) || len(f.Records) != 16 || next != 16 {
+		t.Errorf("got %d records, the offset %d and %v, want 16 of both and errNoRoom", len(f.Records), next, f.Err)
 	}
 	if f, next := readFrom(16); !errors.Is(f.Err, errNoRoom) || next != 16 {
 		t.Errorf("without room, got the offset %d and %v, want 16 and errNoRoom", next, f.Err)
 	}
 	sizer.meter.Emptied()
-	if f, next := readFrom(16); f.Err != nil || next != 32 {
+	if f, next := readFrom(16); len(f.Records) != 16 || next != 32 {
 		t.Errorf("after a poll, got the offset %d and %v, want 32", next, f.Err)
 	}
 }

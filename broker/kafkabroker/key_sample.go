@@ -137,10 +137,10 @@ func fetchOnce(ctx context.Context, client *kgo.Client, id kadm.TopicID, p kadm.
 
 	// A sample can do without a batch that is too large.
 	if tooLarge := (*kgo.ErrDecompressTooLarge)(nil); errors.As(fetched.Err, &tooLarge) {
-		return nil, tooLarge.NextOffset, nil
+		return fetched.Records, tooLarge.NextOffset, nil
 	}
 	if errors.Is(fetched.Err, errNoRoom) {
-		return nil, next, nil // the batches before it had no records
+		return fetched.Records, next, nil
 	}
 	return fetched.Records, next, fetched.Err
 }

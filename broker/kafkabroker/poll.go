@@ -77,8 +77,10 @@ func (s *Source) enqueue(topic *kgo.FetchTopic, fetched *kgo.FetchPartition) {
 	at := topicPartition{topic.Topic, fetched.Partition}
 	s.sizer.meter.Taken(turns.Partition{Topic: at.topic, Number: at.partition})
 
-	// errNoRoom is no failure: the client library fetches those records again.
-	failed := fetched.Err != nil && !errors.Is(fetched.Err, errNoRoom)
+	// errNoRoom is no failure: the client library fetches those records again. It also meets a
+	// batch that is too large again, and the records before that one must be finished first.
+	recordsComeFirst := errors.Is(fetched.Err, errRefusalDelayed) && len(fetched.Records) > 0
+	failed := fetched.Err != nil && !errors.Is(fetched.Err, errNoRoom) && !recordsComeFirst
 	if failed {
 		s.handleFetchError(at, fetched.Err)
 	}

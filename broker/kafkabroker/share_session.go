@@ -419,12 +419,8 @@ func decodeShared(topicName string, p *kmsg.ShareFetchResponseTopicPartition, d 
 	ordinary.Partition = p.Partition
 	ordinary.RecordBatches = p.Records
 
-	watch := &failureWatch{Decompressor: d}
 	options := kgo.ProcessFetchPartitionOpts{Topic: topicName, Partition: p.Partition}
-	decoded, decodedTo := kgo.ProcessFetchPartition(options, &ordinary, watch, nil)
-	if decoded.Err == nil && watch.err != nil {
-		decoded.Err = fmt.Errorf("the batch at offset %d: %w", decodedTo, watch.err)
-	}
+	decoded, _ := kgo.ProcessFetchPartition(options, &ordinary, d, nil)
 	return decoded.Records, decoded.Err
 }
 

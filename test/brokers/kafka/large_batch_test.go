@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -26,9 +27,16 @@ func TestABatchThatInflatesEndsTheSourceAfterTheEarlierMessages(t *testing.T) {
 	s.publish(t, s.numbered(earlier+1, 1, 1)...)
 
 	source := s.source(t)
-	for range earlier {
+	for range earlier - 1 {
 		brokersuite.Ack(t, brokersuite.Receive(t, source, 1)...)
 	}
+	unfinished := brokersuite.Receive(t, source, 1)
+	meanwhile, cancelMeanwhile := context.WithTimeout(t.Context(), 3*time.Second)
+	defer cancelMeanwhile()
+	if _, err := source.Receive(meanwhile, 1); !errors.Is(err, context.DeadlineExceeded) {
+		t.Fatalf("while an earlier message is unfinished, got %v", err)
+	}
+	brokersuite.Ack(t, unfinished...)
 
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
