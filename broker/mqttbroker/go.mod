@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/eclipse/paho.golang v0.24.0
-	github.com/yekbar-go/yekbar v0.0.0-20270107214839-4906ccb2db4b
+	github.com/yekbar-go/yekbar v0.0.0-20270107220805-653b0ba1fa5f
 	golang.org/x/net v0.65.0
 )
 
