@@ -51,7 +51,7 @@ func TestARepeatGetsTheFirstAnswer(t *testing.T) {
 		second.header.Del(own)
 	}
 	if fmt.Sprint(first) != fmt.Sprint(second) || first.status != http.StatusAccepted {
-		t.Errorf("the first answer is %q, the second %q", first, second)
+		t.Errorf("the first answer is %v, the second %v", first, second)
 	}
 }
 
