@@ -108,11 +108,13 @@ func (r *roster) checkIn(p report, now time.Time) {
 	own.Since = previous.Since
 	own.Seen = previous.Seen
 	own.Steady = p.Done
-	if !p.Done.IsZero() {
-		own.Done = p.Done.Add(-inTransit) // the process knows only when messages have arrived
-		if previous.Steady.After(p.Connected) {
-			own.Steady = previous.Steady
-		}
+	if !p.Done.IsZero() && previous.Steady.After(p.Connected) {
+		own.Steady = previous.Steady
+	}
+
+	// A process knows only when messages have arrived. But one that has left gets no more.
+	if !p.Done.IsZero() && p.State != left {
+		own.Done = p.Done.Add(-inTransit)
 	}
 	if p.isConnected {
 		own.Seen = now

@@ -315,3 +315,13 @@ func TestAMessageOnItsWayIsNotTakenForHandled(t *testing.T) {
 		t.Error("one process still waits for the other")
 	}
 }
+
+func TestAMemberThatHasLeftItsGroupHasNoMessageOnItsWay(t *testing.T) {
+	s := newStory(t, "inventory")
+	s.connect("a", noSession)
+	s.pass(time.Minute)
+	s.connect("b", noSession)
+	s.stop("a")
+	s.pass(time.Hour)
+	s.want()
+}
