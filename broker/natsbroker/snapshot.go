@@ -23,13 +23,18 @@ func (s snapshot) streamUnknown() bool { return s.stream.Created.IsZero() }
 // firstSnapshot reads the snapshot with which a source begins. Unlike readSnapshot, it also works
 // for a user without the right to read the stream's state.
 func firstSnapshot(ctx context.Context, js jetstream.JetStream, c SourceConfig) (snapshot, error) {
-	// The server doesn't answer such a user, so the wait must be short.
-	asking, cancel := context.WithTimeout(ctx, streamsTimeout)
-	defer cancel()
-	now, streamErr := readSnapshot(asking, js, c)
-	unanswered := asking.Err() != nil && ctx.Err() == nil
-	if !unanswered {
-		return now, streamErr
+	// The server doesn't answer such a user, so the wait must be short. But a cluster also drops a
+	// question while it elects a leader, as it does for a new consumer. So one more is asked.
+	var streamErr error
+	for range 2 {
+		asking, cancel := context.WithTimeout(ctx, streamsTimeout)
+		now, err := readSnapshot(asking, js, c)
+		unanswered := asking.Err() != nil && ctx.Err() == nil
+		cancel()
+		if !unanswered {
+			return now, err
+		}
+		streamErr = err
 	}
 
 	// The source must know its subjects. A consumer without a filter has those of the stream.
