@@ -51,7 +51,7 @@ func (s *Source) fillQueues() {
 			return
 		}
 
-		for _, fetch := range fetches {
+		for _, fetch := range cutsFirst(fetches) {
 			for _, topic := range fetch.Topics {
 				for i := range topic.Partitions {
 					s.enqueue(&topic, &topic.Partitions[i])
@@ -59,6 +59,20 @@ func (s *Source) fillQueues() {
 			}
 		}
 	}
+}
+
+// cutsFirst moves the news of truncated logs to the front of a poll. The client library puts it
+// last, behind the records that it has fetched after the cut.
+func cutsFirst(fetches kgo.Fetches) kgo.Fetches {
+	var cuts, others kgo.Fetches
+	for _, fetch := range fetches {
+		if errors.As(kgo.Fetches{fetch}.Err(), new(*kgo.ErrDataLoss)) {
+			cuts = append(cuts, fetch)
+		} else {
+			others = append(others, fetch)
+		}
+	}
+	return append(cuts, others...)
 }
 
 // pollSize returns how many records have about pollBytes.
