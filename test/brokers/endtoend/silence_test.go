@@ -17,6 +17,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/broker/adapter"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
@@ -165,9 +166,12 @@ func (r route) findsLastHost(t *testing.T) {
 }
 
 func (r route) leavesFullBuffer(t *testing.T) {
+	// The server's kernel may have so many bytes that a slow reader is still taking.
+	unseen := adapter.TransferTime(256 << 10)
+
 	_, flood := r.stall()
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(t.Context(), firstNotice)
+	ctx, cancel := context.WithTimeout(t.Context(), firstNotice+unseen)
 	defer cancel()
 	err := r.publisher.Publish(ctx, flood) // a client library may send them again by itself
 	if ctx.Err() != nil {
