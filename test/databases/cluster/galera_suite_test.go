@@ -30,7 +30,8 @@ var needLocks = []string{
 	"if the context ends, the wait for a copy in flight ends",
 	"statements: a delivery waits for a copy in flight",
 	"outbox: adding in order waits for other transactions of the key",
-	// No subtest shows these two across nodes.
+	// No subtest shows these three across nodes.
+	"a stand-in stays while its message is in flight",
 	"replays: a stop leaves out messages that workers still handle",
 	"a message waits for a running one of its entity, at no cost",
 }
@@ -50,11 +51,13 @@ func (g galera) testSuite(t *testing.T) {
 		if oneNode {
 			url = g.on(len(t.Name())%len(g.nodes), url)
 		}
-		dsn := drivers.MariaDSN(t, url) + "&wsrep_sync_wait=1" // for the suite's own statements
-		db := d.Open(t, dsn, true)
+
+		// The suite's own statements wait for the other nodes: 1 is for reads, and 2 for updates.
+		dsn := drivers.MariaDSN(t, url) + "&wsrep_sync_wait="
+		db := d.Open(t, dsn+"1", true)
 		db.SetMaxOpenConns(8)
 		db.SetMaxIdleConns(0) // each transaction goes to the next node
-		instance := d.Instance(t, db, dsn, sqlstore.Config{})
+		instance := d.Instance(t, db, dsn+"3", sqlstore.Config{})
 		if !oneNode {
 			instance.Blocked = nil
 		}

@@ -47,7 +47,7 @@ func TestTheProgramNamesImitatedServers(t *testing.T) {
 	}
 	wantRefused(t, start("10.9.8-MariaDB"), "MariaDB 10.9.8 is too old")
 	wantRefused(t, start("8.0.11-TiDB-v8.5.6"), "TiDB is not supported")
-	program{t, start("8.0.40-OceanBase")}.want(1, "warning server OceanBase is not tested", "doctor")
+	program{t, start("8.0.40-OceanBase")}.want(0, "warning server OceanBase is not tested", "doctor")
 
 	url := servers.PostgreSQL(t)
 	execute(t, open(t, url), "CREATE FUNCTION public.version() RETURNS text LANGUAGE sql AS 'SELECT text ''CockroachDB CCL v24.1.0'''",
