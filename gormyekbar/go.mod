@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.27.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270107220805-653b0ba1fa5f
+	github.com/yekbar-go/yekbar v0.0.0-20270108064101-35b775bc0d5a
 	gorm.io/gorm v1.31.2
 )
 

@@ -4,5 +4,5 @@ go 1.27.0
 
 require (
 	github.com/rabbitmq/amqp091-go v1.17.0
-	github.com/yekbar-go/yekbar v0.0.0-20270107220805-653b0ba1fa5f
+	github.com/yekbar-go/yekbar v0.0.0-20270108064101-35b775bc0d5a
 )

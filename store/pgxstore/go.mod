@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/jackc/pgx/v5 v5.14.1
-	github.com/yekbar-go/yekbar v0.0.0-20270107220805-653b0ba1fa5f
+	github.com/yekbar-go/yekbar v0.0.0-20270108064101-35b775bc0d5a
 )
 
 require (
