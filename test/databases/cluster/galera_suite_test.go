@@ -30,7 +30,8 @@ var needLocks = []string{
 	"if the context ends, the wait for a copy in flight ends",
 	"statements: a delivery waits for a copy in flight",
 	"outbox: adding in order waits for other transactions of the key",
-	// No subtest shows these three across nodes.
+	// No subtest shows these four across nodes.
+	"ParkAll parks nothing while a copy is in flight",
 	"a stand-in stays while its message is in flight",
 	"replays: a stop leaves out messages that workers still handle",
 	"a message waits for a running one of its entity, at no cost",
