@@ -35,6 +35,7 @@ func BenchmarkBacklog(b *testing.B) {
 			roles := []string{"yekbar", "sarama"}
 			all := map[string][]figures{}
 			for range *rounds {
+				forgetConsumers(b, database)
 				for _, role := range roles {
 					all[role] = append(all[role], j.run(b, role))
 				}
@@ -44,6 +45,16 @@ func BenchmarkBacklog(b *testing.B) {
 			}
 		})
 	}
+}
+
+// forgetConsumers keeps a worker from taking a round's new name for that of a renamed consumer.
+func forgetConsumers(b *testing.B, url string) {
+	pool, err := openPool(b.Context(), url)
+	must(b, err)
+	defer pool.Close()
+
+	_, err = pool.Exec(b.Context(), "DELETE FROM yekbar.consumers")
+	must(b, err)
 }
 
 // report prints the median of each figure.
