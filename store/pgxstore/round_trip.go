@@ -10,8 +10,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
-
-	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 // A roundTrip sends several statements to the server together. First add them,
@@ -110,7 +108,6 @@ func (r *roundTrip) addQueued(ctx context.Context, q queued) {
 	sd, err := r.describe(ctx, q.plan)
 	if err == nil {
 		err = r.args.Build(r.conn.TypeMap(), sd, q.args)
-		err = sqlscan.ExplainOutboxOptions(err, q.sql, q.args)
 	}
 	r.err = err
 	if err == nil {

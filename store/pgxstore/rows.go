@@ -6,9 +6,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
-
-	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 // rows are the rows of a handler's query. They tell the handlerTx whether the
@@ -97,22 +94,7 @@ func (r failedRows) TypeMap() *pgtype.Map                         { return nil }
 // whether a query failed.
 type batchResults struct {
 	pgx.BatchResults
-	tx      *handlerTx
-	queries []*pgx.QueuedQuery
-}
-
-// explain is sqlscan.ExplainOutboxOptions for a batch that pgx could not build.
-func (b *batchResults) explain(err error) error {
-	var unsent pgx.ErrPreprocessingBatch
-	if err == nil || !errors.As(err, &unsent) {
-		return err
-	}
-	for _, q := range b.queries {
-		if q.SQL == unsent.SQL() {
-			return sqlscan.ExplainOutboxOptions(err, q.SQL, q.Arguments)
-		}
-	}
-	return err
+	tx *handlerTx
 }
 
 func (b *batchResults) Exec() (pgconn.CommandTag, error) {
@@ -122,7 +104,7 @@ func (b *batchResults) Exec() (pgconn.CommandTag, error) {
 	defer b.tx.mu.Unlock()
 	tag, err := b.BatchResults.Exec()
 	b.observe(err)
-	return tag, b.explain(err)
+	return tag, err
 }
 
 func (b *batchResults) Query() (pgx.Rows, error) {
@@ -132,9 +114,6 @@ func (b *batchResults) Query() (pgx.Rows, error) {
 	defer b.tx.mu.Unlock()
 	in, err := b.BatchResults.Query()
 	b.observe(err)
-	if err := b.explain(err); errors.Is(err, yekbar.ErrEnvironment) {
-		return failedRows{err}, err
-	}
 	return &rows{Rows: in, tx: b.tx, what: "SendBatch"}, err
 }
 
@@ -152,7 +131,7 @@ func (b *batchResults) Close() error {
 	defer b.tx.mu.Unlock()
 	err := b.BatchResults.Close()
 	b.observe(err)
-	return b.explain(err)
+	return err
 }
 
 // observe remembers a failure in the middle of a batch, when the server has not
