@@ -22,18 +22,13 @@ const (
 	buildPoll = 250 * time.Millisecond
 )
 
-// lockMigration waits for other processes that migrate. On PostgreSQL it takes
-// the locks of both stores, in this order, because released versions can run at
-// the same time during a deploy. On SQLite the transaction is the lock.
+// lockMigration waits for other processes that migrate. On SQLite the transaction is the lock.
 func (t *transaction) lockMigration() error {
 	if t.store.dialect != PostgreSQL {
 		return nil
 	}
 	const lockName = "SELECT pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtextextended($1::pg_catalog.text, 0))"
 	_, err := t.tx.ExecContext(private(t.ctx), lockName, pgsteps.LockName(t.store.names))
-	if err == nil {
-		_, err = t.tx.ExecContext(private(t.ctx), fmt.Sprintf("SELECT pg_catalog.pg_advisory_xact_lock(%d)", pgsteps.LockKey))
-	}
 	return err
 }
 

@@ -79,6 +79,15 @@ func (t *transaction) allowMoveAtOnce(former, name string) error {
 	return t.allowMove(former, name)
 }
 
+// tryLock takes an advisory lock of PostgreSQL, if it is free. Elsewhere it always succeeds.
+func (t *transaction) tryLock(key string) (alone bool, err error) {
+	if t.store.dialect != PostgreSQL {
+		return true, nil
+	}
+	_, err = query.One(t.Query, []any{&alone}, "SELECT pg_catalog.pg_try_advisory_xact_lock(pg_catalog.hashtextextended(?::pg_catalog.text, 0))", key)
+	return alone, err
+}
+
 // refuseOpenClaims fails while a transaction that began before a time has claims: the move would
 // miss them. Only PostgreSQL needs this. SQLite has one writer, and in MariaDB the move's locking
 // read waits. PostgreSQL hides when other users' transactions began; they count as a minute old.

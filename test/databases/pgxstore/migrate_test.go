@@ -89,77 +89,38 @@ func TestPgxStoreMigrateGoesOn(t *testing.T) {
 	}
 }
 
-// releasedLocks are the locks of released versions. During a deployment, such a
-// version works on the same tables.
-var releasedLocks = map[string]struct{ migrate, prune string }{
-	"pgxstore": {
-		"SELECT pg_advisory_xact_lock(hashtextextended('yekbar migrate ' || 'yekbar', 0))",
-		"SELECT pg_try_advisory_xact_lock(hashtextextended('yekbar prune yekbar shop', 0))",
-	},
-	"sqlstore": {
-		"SELECT pg_catalog.pg_advisory_xact_lock(133476500267378)",
-		"SELECT FROM yekbar.consumers WHERE consumer_name = 'shop' FOR UPDATE SKIP LOCKED",
-	},
-}
-
-func TestMigrateWaitsForReleasedVersions(t *testing.T) {
+// During a deploy, a process of the release may migrate the same tables.
+func TestMigrateWaitsForTheRelease(t *testing.T) {
 	t.Parallel()
-	for name, locks := range releasedLocks {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			url := servers.PostgreSQL(t)
-			pool := pgxFixture{mode: pgx.QueryExecModeExec}.pool(t, url, 4)
-			released, err := pool.Begin(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer released.Rollback(t.Context()) //nolint:errcheck // it fails after COMMIT
-			ss, err := schema.Statements(schema.PostgreSQL, schema.Names{}, 0, schema.Version)
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, text := range append([]string{locks.migrate}, ss...) {
-				if _, err := released.Exec(t.Context(), text, pgx.QueryExecModeSimpleProtocol); err != nil {
-					t.Fatal(err)
-				}
-			}
-			migrated := make(chan error, 1)
-			go func() { migrated <- pgxstore.New(pool, pgxstore.Config{}).Migrate(t.Context()) }()
-			d := drivers.Named(t, "pgx")
-			if err := drivers.Blocked(sqlstore.PostgreSQL, d.Open(t, url, false))(t.Context(), 1); err != nil {
-				t.Fatal(err)
-			}
-			if err := released.Commit(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			if err := <-migrated; err != nil {
-				t.Error(err)
-			}
-		})
+	const releasedLock = "SELECT pg_advisory_xact_lock(hashtextextended('yekbar migrate ' || 'yekbar', 0))"
+
+	url := servers.PostgreSQL(t)
+	pool := pgxFixture{mode: pgx.QueryExecModeExec}.pool(t, url, 4)
+	released, err := pool.Begin(t.Context())
+	if err != nil {
+		t.Fatal(err)
 	}
-}
-
-func TestPruneLeavesItToReleasedVersions(t *testing.T) {
-	t.Parallel()
-	s := newShop(t)
-	s.addPrunable(10)
-	for name, locks := range releasedLocks {
-		released, err := s.observer.Begin(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := released.Exec(t.Context(), locks.prune); err != nil {
-			t.Fatal(err)
-		}
-		if n, more, err := s.store.Prune(t.Context(), "shop", 100); n != 0 || more || err != nil {
-			t.Errorf("while a released %s prunes: %d, %v, %v; want 0, false", name, n, more, err)
-		}
-		if err := released.Rollback(t.Context()); err != nil {
+	defer released.Rollback(t.Context()) //nolint:errcheck // it fails after COMMIT
+	ss, err := schema.Statements(schema.PostgreSQL, schema.Names{}, 0, schema.Version)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range append([]string{releasedLock}, ss...) {
+		if _, err := released.Exec(t.Context(), text, pgx.QueryExecModeSimpleProtocol); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if n, _, err := s.store.Prune(t.Context(), "shop", 100); n != 10 || err != nil {
-		t.Errorf("afterwards: %d, %v; want 10", n, err)
+	migrated := make(chan error, 1)
+	go func() { migrated <- pgxstore.New(pool, pgxstore.Config{}).Migrate(t.Context()) }()
+	d := drivers.Named(t, "pgx")
+	if err := drivers.Blocked(sqlstore.PostgreSQL, d.Open(t, url, false))(t.Context(), 1); err != nil {
+		t.Fatal(err)
+	}
+	if err := released.Commit(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := <-migrated; err != nil {
+		t.Error(err)
 	}
 }
 

@@ -3,7 +3,6 @@ package pgxstore_test
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/yekbar-go/yekbar"
 )
@@ -63,7 +62,7 @@ func TestPgxStorePruneWalksOn(t *testing.T) {
 	}
 }
 
-// While another process prunes a consumer, Prune does nothing.
+// While another process prunes a consumer, Prune does nothing. The release takes the same lock.
 func TestPgxStorePruneIsAlone(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
@@ -72,15 +71,11 @@ func TestPgxStorePruneIsAlone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := tx.Exec(t.Context(), "SELECT pg_advisory_xact_lock(hashtextextended('yekbar prune yekbar shop', 0))"); err != nil {
+	if _, err := tx.Exec(t.Context(), "SELECT FROM yekbar.consumers WHERE consumer_name = 'shop' FOR UPDATE SKIP LOCKED"); err != nil {
 		t.Fatal(err)
 	}
 	if n, more, err := s.store.Prune(t.Context(), "shop", 100); n != 0 || more || err != nil {
 		t.Errorf("while another process prunes: %d, %v, %v; want 0, false", n, more, err)
-	}
-	// Other methods that write the consumer's row don't wait.
-	if _, err := s.store.Watermark(t.Context(), "shop", time.Hour); err != nil {
-		t.Error(err)
 	}
 	if err := tx.Rollback(t.Context()); err != nil {
 		t.Fatal(err)

@@ -34,12 +34,8 @@ var (
 	addsColumn = regexp.MustCompile(`(?m)^  ADD COLUMN IF NOT EXISTS (\w+) `)
 )
 
-// LockKey is the key of the advisory lock that released versions of
-// sqlstore take on PostgreSQL. The key of released versions of pgxstore is made
-// from the schema's name.
-const LockKey = 0x79656b626172 // "yekbar"
-
-// LockName returns the text whose hash is the key of pgxstore's lock.
+// LockName returns the text whose hash is the key of the migration's advisory lock. It must not
+// change, because the release takes the same lock during a deploy.
 func LockName(n schema.Names) string { return "yekbar migrate " + n.SchemaName() }
 
 // A Step is the next thing to do before the transaction of a migration.

@@ -49,10 +49,10 @@ func (p Planner) buildStep(table, index string) (*Step, error) {
 	found, err := query.One(p.Tx.Query, []any{&pid, &ms}, query.Clauses(
 		"SELECT w.pid, w.waited",
 		"FROM "+waiters,
-		"WHERE w.key NOT IN (?, pg_catalog.hashtextextended(?::pg_catalog.text, 0))", // these two are free during a build
+		"WHERE w.key <> pg_catalog.hashtextextended(?::pg_catalog.text, 0)", // the migration's lock is free during a build
 		"ORDER BY w.waited DESC",
 		"LIMIT 1",
-	), int64(LockKey), LockName(p.SQL.Names))
+	), LockName(p.SQL.Names))
 	build := &Step{Outside: "CREATE INDEX CONCURRENTLY " + index, patience: stuckWait}
 	switch waited := time.Duration(ms) * time.Millisecond; {
 	case err != nil:
