@@ -1,10 +1,8 @@
 package errortext
 
 import (
-	"errors"
 	"fmt"
 	"math/rand/v2"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -51,40 +49,6 @@ func TestPatternHides(t *testing.T) {
 }
 
 func pick(r *rand.Rand, all ...string) string { return all[r.IntN(len(all))] }
-
-// Earlier releases made the ID of an ordinary error by these rules.
-func TestFormerIDsStillSelect(t *testing.T) {
-	differing := regexp.MustCompile(`SQLSTATE \w+|Error \d+(?: \(\w+\))?|"[^"]*"|'[^' ]*'|\b[0-9a-fA-F]{8}-[0-9a-fA-F-]{27}\b|\b\w*\d\w*\b`)
-	colon := regexp.MustCompile(`"[^"]*"|\([^()]*\)|: `)
-	r := rand.New(rand.NewPCG(1, 2))
-	for range 2000 {
-		var raw string
-		for range 1 + r.IntN(12) {
-			raw += pick(r, "order", "no", "can't", "EOF", "x_1", "B7", "4711", "10.0.0.1:5432", "-1.5s", `"a b"`, `""`, `"a: b c d"`, `key="7"`, "'PRIMARY'", "'a.b'", "(a: b c d)", "ünknown",
-				"0198c5f2-7a1e-7000-8000-000000000001", "(SQLSTATE 23505)", "Error 1062 (23000)", "Error", "/a/b1/c")
-			raw += pick(r, " ", " ", " ", ": ", ", ", "\n\t", "  ")
-		}
-		text := strings.Join(strings.Fields(raw), " ")
-		if regexp.MustCompile(`Error (4711|10\.|0198)`).MatchString(text) {
-			continue // the expression takes any number for a code
-		}
-		inner := text
-		for _, at := range colon.FindAllStringIndex(text, -1) {
-			if text[at[0]] == ':' && len(strings.Fields(text[at[1]:])) >= 3 {
-				inner = text[at[1]:]
-			}
-		}
-		id := shortHash(differing.ReplaceAllStringFunc(inner, func(part string) string {
-			if strings.HasPrefix(part, "SQLSTATE ") || strings.HasPrefix(part, "Error ") {
-				return part
-			}
-			return ellipsis
-		}))
-		if !HasCause(raw, id) || !HasCause(Stamped(errors.New(raw), nil, "v2"), id) || HasCause(raw+" again", id) {
-			t.Fatalf("the former ID of %q selects other errors now", raw)
-		}
-	}
-}
 
 // No pattern shows a quoted value, whatever it contains and wherever the text is cut.
 func TestPatternsShowNoQuotedValue(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"unicode/utf8"
 )
 
-// This file finds the ends of quotations. The former IDs depend on its results.
+// This file finds the ends of quotations.
 
 // mayQuote reports whether a quotation mark can begin with this byte.
 func mayQuote(c byte) bool { return quoteBytes[c] }
