@@ -127,7 +127,7 @@ func TestOperatorsReadCommands(t *testing.T) {
 	s.want(5, `did you mean "inventory"?`, "status", "inventroy")
 	s.want(0, "'/shop 536365'", "dead", "list", "inventory")
 	s.want(0, "next: yekbar dead list --limit 1 --after ", "dead", "list", "--limit", "1")
-	s.want(2, "reasons are", "dead", "list", "--why", "bad")
+	s.want(2, "reasons are", "dead", "list", "--held-as", "bad")
 	s.want(2, "--limit", "dead", "list", "--limit", "0")
 	s.want(0, "due in", "parked", "list")
 	s.want(0, `{"invoice":"536365"}`, "dead", "show", "inventory", "/shop 536365")
@@ -139,7 +139,7 @@ func TestOperatorsReadCommands(t *testing.T) {
 	s.want(5, "no claim", "claims", "show", "inventory", "nothing like any")
 	s.want(0, "/shop 536365", "claims", "show", "inventory", "536365")
 	s.want(0, "1 message of inventory held as permanent", "dead", "causes")
-	s.want(0, "bell", "dead", "list", "--error", "no article", "--why", "attempts")
+	s.want(0, "bell", "dead", "list", "--error", "no article", "--held-as", "attempts")
 	s.want(0, "the audit log has no entries", "audit")
 
 	list := s.object(0, "dead", "list")
@@ -197,7 +197,7 @@ func TestOperatorsChangeCommands(t *testing.T) {
 	s.want(2, "--all", do("dead", "replay", "inventory")...)
 	s.want(0, "restored", do("dead", "restore", "inventory", "bell")...)
 	s.want(2, "is dead (attempts)", do("claims", "forget", "inventory", "bell")...)
-	s.want(0, "1 message\n", do("dead", "discard", "inventory", "--all", "--why", "attempts")...)
+	s.want(0, "1 message\n", do("dead", "discard", "inventory", "--all", "--held-as", "attempts")...)
 	s.want(0, "takes effect a second time", do("claims", "forget", "inventory", "done")...)
 	s.want(5, "no claim", do("claims", "forget", "inventory", "done")...)
 	s.want(0, "to 'nats NEW/inventory'", do("consumers", "confirm", "inventory", "--subscription", "nats NEW/inventory")...)
@@ -233,7 +233,7 @@ func TestReplayOfAll(t *testing.T) {
 		s.hold(fmt.Sprintf("m-%d", i), yekbar.StateDead, yekbar.ReasonAttempts, "x", "")
 	}
 	s.want(0, "would change 451 messages", "dead", "replay", "inventory", "--all", "--held-as", "attempts", "--dry-run", "--reason", "fixed")
-	s.want(0, "replay: 451 messages", "dead", "replay", "inventory", "--all", "--why", "attempts", "--reason", "fixed")
+	s.want(0, "replay: 451 messages", "dead", "replay", "inventory", "--all", "--held-as", "attempts", "--reason", "fixed")
 	if s.state("/shop 536365") != yekbar.StateDead || s.state("m-0") != yekbar.StateParked {
 		t.Error("the wrong ones were replayed")
 	}

@@ -45,13 +45,13 @@ func TestRecoverFromEachVersionOfTheTables(t *testing.T) {
 		} else {
 			s.want(4, "leave out --dry-run", recoverWith("--dry-run")...)
 		}
-		s.want(0, fmt.Sprint("migrated the tables from version ", version), recoverWith("--effect mail")...)
+		s.want(0, fmt.Sprint("migrated the tables from version ", version), recoverWith("")...)
 		s.want(0, "a recovery is not finished", "status")
 		s.want(0, "yekbar recover --finish", "doctor", "--json")
 		s.want(3, "inventory has parked messages", recoverWith("--finish --wait 0s")...)
 		s.want(0, "1 call would be marked as unknown", recoverWith("--finish --dry-run")...)
 		o := s.object(0, recoverWith("--finish --ignore-backlog")...)
-		if got := fmt.Sprintln(o["stage"], o["unknown"], o["resumed"]); got != "finished map[charge:1] [charge mail]\n" {
+		if got := fmt.Sprintln(o["stage"], o["unknown"], o["resumed"]); got != "finished map[charge:1] [charge]\n" {
 			t.Errorf("version %d: %s", version, got)
 		}
 		s.want(0, "at any time before the restore", "effects", "show", "charge", "1")
@@ -87,7 +87,6 @@ func TestRecoverRefusesWrongFlags(t *testing.T) {
 		"--same-keys-since 2200-01-01T00:00:00Z": "give the time of the backup",
 		"--to ORDERS=1":                          "CONSUMER:PARTITION=POSITION",
 		"--to inventory:ORDERS=1":                "no such consumer has a --broker",
-		"--effect inventory":                     "is a consumer",
 		"--broker nonsense":                      "not the URL of a known broker",
 		"--broker " + queue:                      "CONSUMER=URL",
 		"--broker inventory=" + queue:            "but its --broker is",

@@ -10,7 +10,7 @@ import (
 func TestEmptyFlagsAreRefused(t *testing.T) {
 	s := newShop(t)
 	for _, args := range []string{
-		"dead discard inventory --all --yes --reason x --error=", "dead discard inventory --all --yes --reason x --held-as=", "dead discard inventory --all --yes --reason x --why=",
+		"dead discard inventory --all --yes --reason x --error=", "dead discard inventory --all --yes --reason x --held-as=",
 		"dead replay inventory bell --reason x --payload=", "dead restore inventory --all --yes --reason x --since=", "outbox discard --all --reason x --key=",
 		"import --file= --id-column a --consumer c --reason x", "import --table a --id-column a --consumer c --reason x --time-column=",
 	} {
