@@ -9,7 +9,10 @@ type watermarkKey struct{}
 
 // WithWatermark returns a context that asks [Positioner.Acknowledged] to leave out the messages
 // that the broker received before the watermark. Their claims may have been pruned, so a missing
-// one is no sign of a restore. The context also passes through wrappers of a source.
+// one is no sign of a restore.
+//
+// The watermark is no argument, because users implement Acknowledged in their wrappers of a source.
+// The context passes through such a wrapper unchanged.
 func WithWatermark(ctx context.Context, watermark time.Time) context.Context {
 	return context.WithValue(ctx, watermarkKey{}, watermark)
 }
