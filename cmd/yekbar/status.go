@@ -27,7 +27,7 @@ func (statusCommand) Help() string {
     PER MIN      messages applied per minute, in the last one or two minutes
     LAG          age of the oldest message that waits in a worker
 
-Workers write the last three every 15 seconds. "-" means that none tells the figure: workers of earlier releases don't, nor do those with Config.NoMinutes. The running releases and the problems of UNHEALTHY workers follow the name.
+Workers write the last three every 15 seconds. "-" means that none tells the figure: workers with Config.NoMinutes don't. The running releases and the problems of UNHEALTHY workers follow the name.
 
 The lag of an effect is the time since it was planned. An idle worker has lag 0. A paused one without messages can't see the broker's backlog, so its lag is unknown. So is the lag on a broker that doesn't tell the age of its messages, such as MQTT, except while messages that were parked before they ran are waiting.
 
