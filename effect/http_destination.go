@@ -84,8 +84,9 @@ var refusals = Statuses{
 // A proxy can send 408, 502, 503 and 504 while the server does the work. A redirect can come
 // after the work. 409 and 422 can mean that an earlier request had the same key.
 //
-// The header Retry-After sets the pause before the next call. With 429, 503 or a status that
-// is Unreachable, it concerns all calls ([RetryAllAfter]), unless Prepare has changed the host.
+// The header Retry-After sets the pause before the next call. It must have whole seconds or an
+// HTTP date; any other value is ignored. With 429, 503 or a status that is Unreachable, the
+// pause concerns all calls ([RetryAllAfter]), unless Prepare has changed the host.
 // With Config.Rate, a 429 without it pauses all calls too: for 1 s at first, and up to 30 s.
 //
 // While Validate fails, the destination is Unreachable, so the effects wait for the repair.

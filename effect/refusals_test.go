@@ -51,7 +51,7 @@ func TestEffectsOutliveARefusalOfAllCalls(t *testing.T) {
 		retryAfter string
 		rate       float64
 		ownFunc    bool
-	}{{429, "2.0", 5, false}, {429, "", 5, false}, {429, "0", 5, false}, {429, "", 0, false}, {401, "", 0, false}, {403, "", 0, false}, {401, "", 0, true}} {
+	}{{429, "2", 5, false}, {429, "", 5, false}, {429, "0", 5, false}, {429, "", 0, false}, {401, "", 0, false}, {403, "", 0, false}, {401, "", 0, true}} {
 		inLab(t, fmt.Sprint(c), func(l lab) {
 			var calls atomic.Int32
 			ids, repaired := l.planMany("o", 15), time.Now().Add(15*time.Minute)

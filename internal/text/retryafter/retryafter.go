@@ -2,42 +2,29 @@
 package retryafter
 
 import (
+	"errors"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 )
 
 // Longest is the longest pause that a server can ask for.
 const Longest = 24 * time.Hour
 
-// Parse returns the pause of a header, or 0 if it names none. The standard has whole seconds
-// and HTTP dates. Parse also reads fractions, units, Unix times and other dates.
-func Parse(v string, now time.Time) time.Duration {
-	return min(max(parse(strings.TrimSpace(v), now), 0), Longest)
-}
+// Parse returns the pause that a header asks for, up to Longest. The header must have whole
+// seconds or an HTTP date. For any other value, and for a time in the past, Parse returns 0.
+func Parse(header string, now time.Time) time.Duration {
+	if at, err := http.ParseTime(header); err == nil {
+		return min(max(at.Sub(now), 0), Longest)
+	}
 
-func parse(v string, now time.Time) time.Duration {
-	if at, err := http.ParseTime(v); err == nil {
-		return at.Sub(now)
-	}
-	for _, layout := range []string{"Mon, 2 Jan 2006 15:04:05 GMT", "Mon, 2 Jan 2006 15:04:05 UTC", "Mon, 2 Jan 2006 15:04:05 -0700", time.RFC3339} {
-		if at, err := time.Parse(layout, v); err == nil {
-			return at.Sub(now)
-		}
-	}
-	v, _, _ = strings.Cut(v, ",") // a proxy may join two headers
-	if d, err := time.ParseDuration(v); err == nil {
-		return d
-	}
-	n, err := strconv.ParseFloat(v, 64)
-	if err != nil || strings.Trim(v, "0123456789.") != "" {
+	// With ErrRange, Atoi returns the largest or the smallest int.
+	seconds, err := strconv.Atoi(header)
+	if err != nil && !errors.Is(err, strconv.ErrRange) {
 		return 0
 	}
-	for _, perSecond := range []float64{1, 1000} { // a Unix time, in seconds or milliseconds
-		if left := n/perSecond - float64(now.Unix()); max(left, -left) < Longest.Seconds() {
-			return time.Duration(left * float64(time.Second))
-		}
-	}
-	return time.Duration(min(n, Longest.Seconds()) * float64(time.Second))
+
+	// The limits come first, because the multiplication could overflow.
+	seconds = min(max(seconds, 0), int(Longest/time.Second))
+	return time.Duration(seconds) * time.Second
 }
