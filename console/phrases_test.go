@@ -24,7 +24,7 @@ func shownPhrases(t *testing.T) (all []string) {
 		"internal/records/settings/*.go":             {"risks", "ImportRefusal"},
 		"internal/records/losses/*.go":               {"offsets"},
 		"internal/records/recovery/copy.go":          {"CopyText", "CopyMend"},
-		"internal/operator/textfile/*.go":            {"CheckJSON", "Error", "notText", "errUTF16"},
+		"internal/operator/textfile/*.go":            {"CheckJSON", "Error", "notText"},
 		"internal/operator/operate/*.go":             {"HowToResume", "newStandstill", "Losses", "checkResume", "heldUnder", "outboxRow", "Batch", "alreadySent", "changedSince", "skipChanged"},
 		"internal/operator/operate/replay_batch.go":  {"Refused", "NotFound"},
 		"internal/operator/operate/replay_stop.go":   {"NotFound"},

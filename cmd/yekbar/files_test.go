@@ -32,7 +32,6 @@ func saved(text string) map[string]string {
 		"no line end":                 strings.TrimSuffix(text, "\n"),
 		"blank lines":                 text + "\n \n",
 		"UTF-16, Notepad, PowerShell": wide(binary.LittleEndian, "\ufeff"+windows),
-		"UTF-16, no mark":             wide(binary.LittleEndian, text),
 		"UTF-16, big-endian":          wide(binary.BigEndian, "\ufeff"+text),
 		codePage:                      strings.ReplaceAll(text, "ë", "\xeb"),
 	}
@@ -115,6 +114,25 @@ func TestPayloadsAsPeopleSaveThem(t *testing.T) {
 			t.Errorf("payload %q, %v", payload, err)
 		}
 	})
+}
+
+func TestUTF16NeedsItsMark(t *testing.T) {
+	r := newShop(t).call("{\x00}\x00", "dead", "replay", "inventory", "/shop 536365", "--payload", "-", "--reason", "x")
+	if r.status != 2 || !strings.Contains(r.stderr, "in UTF-16: save it as UTF-8") {
+		t.Errorf("exit status %d", r.status)
+	}
+}
+
+// A binary payload may begin with the same bytes as a byte-order mark.
+func TestBinaryPayloadsAreNotConverted(t *testing.T) {
+	const payload = "\xff\xfe{\x00}\x00"
+	s := newShop(t)
+	if r := s.call(payload, "dead", "replay", "inventory", "bell", "--payload", "-", "--reason", "x"); r.status != 0 {
+		t.Fatal(r.stderr)
+	}
+	if got := s.call("", "parked", "show", "inventory", "bell", "--raw", "-").stdout; got != payload {
+		t.Errorf("the payload is %q", got)
+	}
 }
 
 func TestFilesHaveALimit(t *testing.T) {

@@ -104,7 +104,7 @@ func TestReaderTakesFilesAsTheyAreSaved(t *testing.T) {
 	}
 	text := strings.ReplaceAll(good, `"a"`, `"é"`) + "\r\n" + good
 	for name, file := range map[string]string{
-		"UTF-16 with a mark": wide("\ufeff" + text), "UTF-16": wide(text), "UTF-8 with a mark": "\ufeff" + text, "gzip": string(zip(t, "\ufeff"+text)),
+		"UTF-16 with a mark": wide("\ufeff" + text), "UTF-8 with a mark": "\ufeff" + text, "gzip": string(zip(t, "\ufeff"+text)),
 	} {
 		r, err := NewReader(strings.NewReader(file))
 		if err != nil {

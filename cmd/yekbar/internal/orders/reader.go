@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/yekbar-go/yekbar/internal/operator/textfile"
+	"golang.org/x/text/encoding"
+
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/inputfile"
 )
 
 // MaxLine is the maximum length of a line in bytes.
@@ -36,8 +38,8 @@ func (e *LineError) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e
 func (e *LineError) Unwrap() error { return e.Err }
 
 // A Reader reads a file with one order per line. It skips blank lines. The file
-// may be compressed with gzip, or in UTF-16. Only one line at a time is in
-// memory.
+// may be compressed with gzip, or in UTF-16 with a byte-order mark. Only one
+// line at a time is in memory.
 type Reader struct {
 	in   *bufio.Reader
 	buf  []byte
@@ -47,7 +49,7 @@ type Reader struct {
 // NewReader returns a Reader for r. It reads the first bytes to find out the
 // format.
 func NewReader(r io.Reader) (*Reader, error) {
-	text, err := textfile.NewLineReader(r)
+	text, err := inputfile.NewLineReader(r, encoding.Nop)
 	if err != nil {
 		return nil, err
 	}

@@ -17,7 +17,7 @@ func TestCorrectedPayload(t *testing.T) {
 	}{
 		{`{"a":1}`, `{"a":2}`, false, `{"a":2}`},
 		{`{"a":1}`, "\ufeff{\"a\":\r\n2}\r\n", false, "{\"a\":\n2}\n"},
-		{`{"a":1}`, utf16, false, "{}"},
+		{`{"a":1}`, utf16, false, "!such as UTF-16"},
 		{`{"a":1}`, utf16, true, utf16},
 		{`{"a":1}`, "{\"a\":2,\n}", false, "!line 1, column 7: a comma before '}'"},
 		{`{"a":1`, `{"a":2,}`, false, "!a comma"},

@@ -1,4 +1,4 @@
-package textfile
+package inputfile
 
 import (
 	"bytes"
@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+
+	"golang.org/x/text/encoding"
 )
 
 func TestLinesEndAlike(t *testing.T) {
@@ -19,7 +21,7 @@ func TestLinesEndAlike(t *testing.T) {
 	for name, file := range map[string]string{
 		"line feeds": want, "Windows": strings.ReplaceAll(want, "\n", "\r\n"), "old Mac": strings.ReplaceAll(want, "\n", "\r"), "gzip": zipped.String(),
 	} {
-		r, err := NewLineReader(strings.NewReader(file))
+		r, err := NewLineReader(strings.NewReader(file), encoding.Nop)
 		if err != nil {
 			t.Fatal(err)
 		}

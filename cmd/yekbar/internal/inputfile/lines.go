@@ -1,4 +1,4 @@
-package textfile
+package inputfile
 
 import (
 	"bufio"
@@ -7,12 +7,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"golang.org/x/text/encoding"
 )
 
-// NewLineReader is like NewReader, for files that are read line by line. The
-// file may be compressed with gzip. A carriage return, with or without a line
-// feed, becomes a line feed.
-func NewLineReader(r io.Reader) (io.Reader, error) {
+// NewLineReader returns the text of r in UTF-8, for files that are read line by line. unmarked is
+// the encoding of a file without a byte-order mark; with encoding.Nop its bytes stay unchanged.
+//
+// The file may be compressed with gzip. A carriage return, with or without a line feed, becomes a
+// line feed.
+func NewLineReader(r io.Reader, unmarked encoding.Encoding) (io.Reader, error) {
 	in := bufio.NewReader(r)
 	magic, err := in.Peek(2)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -24,11 +28,7 @@ func NewLineReader(r io.Reader) (io.Reader, error) {
 			return nil, fmt.Errorf("not the gzip it begins like: %w", err)
 		}
 	}
-	text, err := NewReader(file)
-	if err != nil {
-		return nil, err
-	}
-	return &lineReader{in: bufio.NewReaderSize(text, 64<<10)}, nil
+	return &lineReader{in: bufio.NewReaderSize(decode(file, unmarked), 64<<10)}, nil
 }
 
 type lineReader struct {
