@@ -18,10 +18,10 @@ type importCommand struct {
 	Table          string   `xor:"rows" placeholder:"NAME" help:"The old inbox: a table or view in the same database, NAME or SCHEMA.NAME."`
 	File           string   `xor:"rows" placeholder:"FILE" help:"Instead of --table: the old inbox as JSON, or as CSV with a line that names the columns; may be compressed with gzip. - reads standard input."`
 	Columns        []string `placeholder:"NAME" help:"The names of all columns, for a CSV file or a list of IDs without a line that names them."`
-	Encoding       string   `placeholder:"NAME" help:"The file's encoding, such as windows-1252, if its IDs have letters that are not ASCII. Default: UTF-8 or UTF-16."`
+	Encoding       string   `placeholder:"NAME" help:"The file's encoding, such as windows-1252, if its IDs have letters that are not ASCII. Default: UTF-8, or UTF-16 with a byte-order mark."`
 	IDColumn       string   `required:"" name:"id-column" placeholder:"NAME" help:"The column with the message's ID."`
 	IDCase         string   `name:"id-case" placeholder:"CASE" help:"lower: the messages have the IDs in lower case; keep: as they are here. Default: keep, but a file with UUIDs in capitals needs the flag."`
-	AsIs           bool     `help:"Take IDs and the consumer's name as they are written, also if they look changed by a spreadsheet."`
+	AsIs           bool     `help:"Take IDs and the consumer's name as they are written, also if they look doubtful."`
 	SourceColumn   string   `placeholder:"NAME" help:"The column with the message's CloudEvents source, or the source that Config.ID returns. Default: messages have none."`
 	TimeColumn     string   `placeholder:"NAME" help:"The column with the time of processing; a time without a zone is UTC. Rows without a time are refused. Default: the claims get the time of the import, and are kept for a whole retention."`
 	TimeUnit       string   `placeholder:"UNIT" help:"If the times are numbers: s, ms or us since 1970."`
@@ -50,9 +50,13 @@ You can run the command again at any time, also after an error. It doesn't chang
 
 If the old inbox is in another database, export its table as CSV or JSON and use --file. The flags then name the columns of the file. Load an SQL dump into this database first, with psql, mysql or sqlite3.
 
-Times may be written as databases and spreadsheets do: 20.12.2026 10:15, 12/20/26 3:15 PM, 20 Dec 2026, or a serial number such as 46376.43. All rows together decide which number is the day; with dots it is the first, unless a row shows otherwise. Serial numbers count days as Excel does on Windows. Times before 1980 are refused. Notes on standard error say how values were read, and which rows were ignored.
+Times may be written as databases and spreadsheets do: 20.12.2026 10:15, 12/20/26 3:15 PM or 20 Dec 2026. All rows together decide which number is the day; with dots it is the first, unless a row shows otherwise. Times before 1980 are refused. Notes on standard error say how values were read, and which rows were ignored.
 
-CSV may have commas, semicolons, tabs or bars, or be a table that psql or mysql prints. Without --as-is, the case of the consumer's name is ignored, and the IDs 1001.0 and 1,001 are read as 1001, unless an ID such as 12.1 shows that the point belongs to them. A spreadsheet also turns 007 into 7, and 3-4 into a date, which this command can't notice.
+CSV may have commas, semicolons, tabs or bars, a title above the names of the columns, and empty rows. It may also be a table that psql or mysql prints. Spaces before a value are ignored. A value that contains a quote must be in quotes itself. For a list with one ID on each line, use --columns id --id-column id. Without --as-is, the case of the consumer's name is ignored.
+
+An ID is never repaired. A file with doubtful IDs is refused, and nothing is claimed: IDs in quotes or with a comma at the end, numbers such as 1,001 or 1001.0, or a row of totals. If the messages really have such IDs, add --as-is.
+
+The command can't notice every wrong ID: a spreadsheet turns 007 into 7 and 3-4 into a date, and keys of Redis often have a prefix. So it shows the first claims of a file. Compare them with your messages, after --dry-run.
 
 A file may have any number of rows. The limits are 64 MiB for a row, 1000 columns, and 64 KiB for a value that the flags ask for.
 
@@ -65,6 +69,7 @@ A message that gets a claim is never applied. So only rows whose message was pro
     without an ID, or with one that is not UTF-8 (for binary UUIDs, import a
     view that has them as text),
     with an ID that a spreadsheet has shortened, such as 1.23457E+17,
+    with white space around the ID,
     that are older than the consumer's watermark,
     whose message is parked or dead in Yekbar.
 

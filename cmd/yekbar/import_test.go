@@ -107,7 +107,7 @@ func TestImportRefusesDamagedIDs(t *testing.T) {
 func TestImportExplainsWrongFiles(t *testing.T) {
 	s := newShop(t)
 	for content, want := range map[string]string{
-		"": "no rows", "id,at\n": "no rows", "a,b\n1,2\n": `no column "id"; it has: a, b`, "id\na,b\n": "line 2 has 2 values",
+		"": "no rows", "id,at\n": "no rows", "a,b\n1,2\n": `no column "id"; it has: a, b`, "id\na,b\n": "line 2: it has 2 values",
 		"-- dump\nCREATE TABLE inbox (id int);": "SQL dump", "INSERT INTO inbox VALUES (1)": "SQL dump", "PK\x03\x04\x14\x00\xff": "workbook",
 		`[{"id": "a"}, ]`: "object 2", `{"id": "a"`: "object 1",
 	} {

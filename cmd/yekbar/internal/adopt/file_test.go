@@ -16,6 +16,6 @@ func FuzzLoad(f *testing.F) {
 			defer db.Close()
 		}
 		_, _ = parseTime(file, "")
-		table.messageID(file)
+		table.damage(file)
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
@@ -97,6 +98,9 @@ func (i *Import) Run(ctx context.Context, by yekbar.Actor) error {
 		return err
 	}
 	i.print(report, by)
+	if err == nil && table.Loaded {
+		i.showClaims(report.First)
+	}
 	switch {
 	case err != nil:
 		return fmt.Errorf("the import stopped at row %d. The claims made so far stay: remove the cause and run it again: %w", report.Read, err)
@@ -157,4 +161,22 @@ func (i *Import) print(r Report, by yekbar.Actor) {
 	for _, f := range j.Refused {
 		i.Out.Say("    refused %d: %s; the first one: %s", f.Rows, words.Safe(f.Why), words.Safe(f.First))
 	}
+}
+
+// showClaims lets the person check a file's IDs. No rule can find a prefix that a tool has added,
+// or zeros that a spreadsheet has dropped.
+func (i *Import) showClaims(first []string) {
+	if len(first) == 0 {
+		return
+	}
+
+	shown := make([]string, len(first))
+	for n, claim := range first {
+		_, source, id := yekbar.SplitIdentity(claim)
+		shown[n] = fmt.Sprintf("%.200q", id)
+		if source != "" {
+			shown[n] += fmt.Sprintf(" from %.200q", source)
+		}
+	}
+	i.Out.Note("note: the first claims are %s. Check that the messages have exactly these IDs", words.Safe(strings.Join(shown, ", ")))
 }

@@ -1,84 +1,62 @@
 package adopt
 
 import (
-	"bufio"
 	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
+	"maps"
+	"slices"
 	"strings"
 )
 
-// wrapper matches the beginning of {"inbox": [{…}, {…}]}, as graphical clients export a table.
-var wrapper = regexp.MustCompile(`^\{\s*"(?:[^"\\]|\\.)*"\s*:\s*\[\s*\{`)
-
-// readJSON reads token by token, so that no more than one value is in memory.
-func (l *loading) readJSON(text *bufio.Reader) error {
-	begin, _ := text.Peek(lookAhead)
-	wrapped := wrapper.Match(begin) && !l.beginsWithRow(begin)
-	d := json.NewDecoder(text)
-	d.UseNumber()
-	err := l.readObjects(d, wrapped)
-	if syntax := (*json.SyntaxError)(nil); errors.As(err, &syntax) {
-		rest, _ := io.ReadAll(io.LimitReader(io.MultiReader(d.Buffered(), text), lookAhead))
-		if string(bytes.TrimSpace(rest)) == "```" && errors.Is(err, errBetweenValues) {
-			return nil
-		}
-		err = fmt.Errorf("%w; JSON has no comments, no NaN or Infinity, and no comma before a closing bracket", syntax)
-	}
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+// readJSON loads an array of rows, or one row after another.
+func (l *loading) readJSON(text io.Reader, isArray bool) error {
+	err := l.readRows(json.NewDecoder(text), isArray)
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		err = errors.New("the file ends too early: a bracket or a quote is not closed")
+	case errors.As(err, new(*json.SyntaxError)):
+		err = fmt.Errorf("%w. Is the file complete? JSON has no comments, no NaN or Infinity, and no comma before a closing bracket", err)
 	}
-	if err != nil {
-		return fmt.Errorf("as JSON, object %d: %w", l.rows+1, err)
-	}
-	return nil
+	return fmt.Errorf("as JSON, object %d: %w", l.rows+1, err)
 }
 
-// beginsWithRow reports whether the first object has the ID.
-func (l *loading) beginsWithRow(begin []byte) bool {
-	var object map[string]json.RawMessage
-	_ = json.NewDecoder(bytes.NewReader(begin)).Decode(&object) // after an error it is empty
-	for name := range object {
-		if sameName(name, l.table.ID) {
-			return true
+// readRows decodes row by row, so that only one row is in memory.
+func (l *loading) readRows(d *json.Decoder, isArray bool) error {
+	if isArray {
+		if _, err := d.Token(); err != nil { // the opening bracket
+			return err
+		}
+		for d.More() {
+			var row json.RawMessage
+			if err := d.Decode(&row); err != nil {
+				return err
+			}
+			if err := l.addJSON(row); err != nil {
+				return err
+			}
+		}
+		if _, err := d.Token(); err != nil { // the closing bracket
+			return err
 		}
 	}
-	return false
-}
 
-// errBetweenValues marks an error outside all brackets.
-var errBetweenValues = errors.New("after the last value")
-
-// readObjects reads objects, and arrays of objects or of IDs, up to the end of the file.
-func (l *loading) readObjects(d *json.Decoder, wrapped bool) error {
-	for open := 0; ; { // the brackets around the rows
-		token, err := d.Token()
+	for {
+		var value json.RawMessage
+		err := d.Decode(&value)
 		switch {
-		case errors.Is(err, io.EOF) && open == 0:
+		case errors.Is(err, io.EOF):
 			return nil
-		case err != nil && open == 0:
-			return errors.Join(err, errBetweenValues)
 		case err != nil:
 			return err
-		case token == json.Delim('{') && wrapped && open == 0:
-			open++
-		case wrapped && open == 1 && token != json.Delim('[') && token != json.Delim('}'):
-			if l.rows > 0 { // this is the name of a member
-				return fmt.Errorf("%.40q follows the list of rows: export one table, as an array of objects", token)
-			}
-		case token == json.Delim('{'):
-			err = l.readObject(d)
-		case token == json.Delim('[') && (open == 0 || (wrapped && open == 1)):
-			open++
-		case token == json.Delim('['):
-			return errors.New("the row is an array: export objects, which name their columns")
-		case token == json.Delim(']'), token == json.Delim('}'):
-			open--
+		case value[0] == '[': // several exports in one file
+			err = l.addArray(value)
 		default:
-			err = l.addID(token)
+			err = l.addJSON(value)
 		}
 		if err != nil {
 			return err
@@ -86,78 +64,76 @@ func (l *loading) readObjects(d *json.Decoder, wrapped bool) error {
 	}
 }
 
+func (l *loading) addArray(array json.RawMessage) error {
+	return l.readRows(json.NewDecoder(bytes.NewReader(array)), true)
+}
+
+// addJSON adds a row: an object, or only an ID.
+func (l *loading) addJSON(row json.RawMessage) error {
+	if row[0] == '[' {
+		return errors.New("the row is an array: export objects, which name their columns")
+	}
+	if row[0] != '{' {
+		return l.addID(cell(row))
+	}
+
+	var object map[string]json.RawMessage
+	if err := json.Unmarshal(row, &object); err != nil {
+		return err
+	}
+	if len(object) == 0 {
+		return l.addID("")
+	}
+
+	names := slices.Sorted(maps.Keys(object))
+	// Graphical clients export a table as {"inbox": [{…}, {…}]}.
+	if len(names) == 1 && l.rows == 0 && object[names[0]][0] == '[' && !sameName(names[0], l.table.ID) {
+		return l.addArray(object[names[0]])
+	}
+
+	var values []string
+	for _, name := range names {
+		i, err := l.column(name)
+		if err != nil {
+			return err
+		}
+		values = append(values, make([]string, len(l.columns)-len(values))...)
+		if values[i] != "" && l.columns[i].flagged {
+			return fmt.Errorf("it has %q twice", name)
+		}
+		values[i] = cell(object[name])
+	}
+	return l.add(values)
+}
+
 // addID adds a row that has only an ID.
-func (l *loading) addID(id json.Token) error {
+func (l *loading) addID(id string) error {
 	if l.idColumn() < 0 {
 		if _, err := l.column(l.table.ID); err != nil {
 			return err
 		}
 	}
-	i := l.idColumn()
-	values := make([]string, i+1)
-	if id != nil {
-		values[i] = strings.TrimSpace(fmt.Sprint(id))
-	}
+
+	values := make([]string, len(l.columns))
+	values[l.idColumn()] = id
 	return l.add(values)
 }
 
-// readObject reads a row, after its opening bracket.
-func (l *loading) readObject(d *json.Decoder) error {
-	var values []string
-	seen := map[int]bool{}
-	for {
-		token, err := d.Token()
-		if err != nil {
-			return err
-		}
-		name, ok := token.(string)
-		if !ok {
-			break
-		}
-		i, err := l.column(name)
-		if err != nil {
-			return err
-		}
-		if seen[i] && l.columns[i].flagged {
-			return fmt.Errorf("it has %q twice", name)
-		}
-		seen[i] = true
-		values = append(values, make([]string, len(l.columns)-len(values))...)
-		if err := d.Decode((*jsonValue)(&values[i])); err != nil {
-			return err
-		}
+// cell returns a value as a table would have it; "" for null. A number keeps all its digits.
+func cell(value json.RawMessage) string {
+	var text string
+	if json.Unmarshal(value, &text) == nil {
+		return text
 	}
-	if len(values) == 0 {
-		return l.addID(nil)
-	}
-	return l.add(values)
-}
 
-// A jsonValue is a value as a table would have it; "" for null.
-type jsonValue string
-
-// UnmarshalJSON implements json.Unmarshaler.
-func (v *jsonValue) UnmarshalJSON(raw []byte) error {
-	const escape = len(`\u0000`)
-	switch {
-	case string(raw) == "null":
-		return nil
-	case raw[0] == '"' && len(raw) <= escape*maxValue:
-		var text string
-		err := json.Unmarshal(raw, &text)
-		*v = jsonValue(clip([]byte(text)))
-		return err
-	case raw[0] == '{' && len(raw) <= keptOfOthers:
-		var object map[string]jsonValue
-		err := json.Unmarshal(raw, &object)
-		for key, inner := range object {
-			// MongoDB's tools write {"$date": "2026-01-02T03:04:05Z"}.
-			if len(object) == 1 && strings.HasPrefix(key, "$") {
-				*v = inner
-				return err
+	// MongoDB's tools write {"$date": "2026-01-02T03:04:05Z"}.
+	var object map[string]json.RawMessage
+	if len(value) <= keptOfOthers && json.Unmarshal(value, &object) == nil && len(object) == 1 {
+		for name, inner := range object {
+			if strings.HasPrefix(name, "$") {
+				return cell(inner)
 			}
 		}
 	}
-	*v = jsonValue(clip(raw))
-	return nil
+	return string(value)
 }

@@ -13,8 +13,10 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
-// maxTries is how often a batch is tried.
-const maxTries = 5
+const (
+	maxTries    = 5 // how often a batch is tried
+	claimsShown = 3 // how many claims a Report names
+)
 
 // A Row is one row of the other inbox.
 type Row struct {
@@ -57,6 +59,7 @@ type Report struct {
 	New     int                // rows that became claims; in a trial, those that would
 	Old     int                // rows that already had a claim, or were in the table twice
 	Refused map[string]Refusal // by reason
+	First   []string           // the first claims, new or old, in the order of the rows
 }
 
 // A Refusal counts the rows that were refused for the same reason.
@@ -120,6 +123,9 @@ func Run[Tx any](ctx context.Context, s yekbar.Store[Tx], rows iter.Seq2[Row, er
 			r.refuse("older than the watermark: the claim would be pruned, and a worker sets the message aside anyway", id)
 			continue
 		}
+		if len(r.First) < claimsShown && !slices.Contains(r.First, id) {
+			r.First = append(r.First, id)
+		}
 		batch = append(batch, TimedClaim{id, row.At})
 		if len(batch) == c.Batch {
 			if err := flush(); err != nil {
@@ -177,6 +183,7 @@ func claim[Tx any](ctx context.Context, s yekbar.Store[Tx], batch []TimedClaim, 
 			r.Old++
 		default:
 			r.refuse(fmt.Sprintf("the message is %s in Yekbar: replay or discard it", got.State), once[i].MessageID)
+			r.First = slices.DeleteFunc(r.First, func(id string) bool { return id == once[i].MessageID })
 		}
 	}
 	return nil

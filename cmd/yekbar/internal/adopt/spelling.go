@@ -25,11 +25,10 @@ func sameName(a, b string) bool {
 	return plain(a) == plain(b) && strings.HasPrefix(a, "_") == strings.HasPrefix(b, "_")
 }
 
-// truths are the spellings of true and of false: those of databases, and of spreadsheets
-// in several languages.
+// truths are the ways in which databases write true and false.
 var truths = [][]string{
-	{"true", "t", "yes", "y", "1", "1.0", "\x01", "wahr", "vrai", "verdadero", "verdadeiro", "vero", "waar", "истина"},
-	{"false", "f", "no", "n", "0", "0.0", "\x00", "falsch", "faux", "falso", "onwaar", "ложь"},
+	{"true", "t", "yes", "y", "1", "\x01"},
+	{"false", "f", "no", "n", "0", "\x00"},
 }
 
 // sameStatus reports whether a value of --done-column means what --done-value says.
@@ -38,7 +37,7 @@ func sameStatus(value, done string) bool {
 		return true
 	}
 	value, done = fold(value), fold(done)
-	if value == done || value == done+".0" {
+	if value == done {
 		return true
 	}
 	isLetter := func(s string) bool { return len(s) == 1 && s >= "a" }

@@ -25,7 +25,8 @@ type Table struct {
 	Columns []string
 	// AsIs takes IDs and the consumer's name as they are, although they look changed.
 	AsIs bool
-	// Encoding is that of a file; "": UTF-8 or UTF-16. Columns that no flag names may have any.
+	// Encoding is that of a file without a byte-order mark; "": UTF-8. Columns that no flag
+	// names may have any.
 	Encoding string
 
 	ID     string // column with the message's ID
@@ -44,7 +45,7 @@ type Table struct {
 	Done      string // column that says whether the message was processed; "": all were
 	DoneValue string // what Done has in the rows that were processed
 
-	ids     idForms
+	ids     idSurvey
 	notes   []string        // for the person: how values were read
 	notDone map[string]bool // the values of Done that the report names
 }
@@ -180,8 +181,13 @@ func (t *Table) failed(err error) error { return &ReadError{t.Name, err} }
 
 // row finds out whether a row's message was processed, and when.
 func (t *Table) row(id, source string, at any, done sql.NullString) Row {
-	r := Row{Source: source}
-	r.ID, r.Unfit = t.messageID(id)
+	r := Row{Source: source, ID: id, Unfit: t.damage(id)}
+	if t.IDCase == "lower" {
+		r.ID = strings.ToLower(id)
+	}
+	if t.Loaded && !t.AsIs && isPadded(source) {
+		r.Unfit = "the source begins or ends with white space, unlike the message's source: remove it in the file"
+	}
 	if t.Done != "" && !sameStatus(done.String, t.DoneValue) {
 		r.Unfit, r.Value = t.whyNotDone(done.String)
 	}

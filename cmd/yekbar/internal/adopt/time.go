@@ -15,7 +15,7 @@ var Units = []string{"s", "ms", "us"}
 
 var (
 	errNoTime  = errors.New("is not a time: correct the row, or import a view that has a time such as 2026-12-20 10:15:00+01:00 (without a zone it is UTC)")
-	errNoUnit  = errors.New("is a number: does it count s, ms or us since 1970? Add --time-unit")
+	errNoUnit  = errors.New("is a number: does it count s, ms or us since 1970? Add --time-unit. If a spreadsheet has counted days, format the column as a date there")
 	errNoOrder = errors.New("doesn't show which number is the day: add --date-order dmy, mdy or ymd")
 	// Such a claim would be pruned at once, and its message could be applied again.
 	errTooEarly = errors.New("is before 1980: it stands for no time, or --time-unit is wrong. If every row was processed, add --untimed")
@@ -54,10 +54,6 @@ func parseText(s, format string) (time.Time, error) {
 	}
 	n, err := strconv.ParseFloat(strings.Replace(s, ",", ".", 1), 64)
 	switch {
-	case perSecond == 0 && n >= 30_000 && n < 80_000:
-		// A spreadsheet's serial number counts days. These are the years 1982 to 2118.
-		const daysBefore1970 = 25_569
-		return time.Unix(int64(math.Round((n-daysBefore1970)*24*60*60)), 0).UTC(), nil
 	case perSecond == 0:
 		return time.Time{}, errNoUnit
 	case err != nil:
