@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/reasons"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func readText(t *testing.T, name string) string {
@@ -34,7 +35,7 @@ func TestEachReasonHasAConstantAndARow(t *testing.T) {
 			declared[reason] = true
 			if !slices.Contains(reasons.Names(), reason) {
 				t.Errorf("%s has no row in the package reasons", name)
-			} else if state := yekbar.StateOf(reason); state != documented {
+			} else if state := storage.StateOf(reason); state != documented {
 				t.Errorf("%s is %s by its row, but its comment says %q", name, state, documented)
 			}
 		}
@@ -51,7 +52,7 @@ func TestTheRunbookHasEachReasonOfDeadMessages(t *testing.T) {
 	_, table, _ := strings.Cut(readText(t, page), `| reason ("held as") |`)
 	table, _, _ = strings.Cut(table, "\n\n")
 	for _, reason := range reasons.Names() {
-		if yekbar.StateOf(reason) == yekbar.StateDead && !strings.Contains(table, "`"+reason+"`") {
+		if storage.StateOf(reason) == yekbar.StateDead && !strings.Contains(table, "`"+reason+"`") {
 			t.Errorf("the table of reasons in %s lacks %q", page, reason)
 		}
 	}

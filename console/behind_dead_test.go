@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
@@ -15,7 +16,7 @@ func TestThePagesCountTheMessagesBehindADeadLetter(t *testing.T) {
 	l := newLab(t, Config{})
 	hold := func(id, key, reason string) {
 		m := yekbar.Message{OrderingKey: key}
-		l.hold(yekbar.HeldMessage{Consumer: "inventory", MessageID: id, Message: m, State: yekbar.StateOf(reason), Reason: reason, Ordered: true})
+		l.hold(yekbar.HeldMessage{Consumer: "inventory", MessageID: id, Message: m, State: storage.StateOf(reason), Reason: reason, Ordered: true})
 	}
 	hold("dead", "tea", yekbar.ReasonPermanent)
 	hold("second", "tea", yekbar.ReasonBehindKey)

@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func TestASkippedCheckNeitherPassesNorFails(t *testing.T) {
@@ -47,7 +48,7 @@ func TestALongReadTimeoutAlsoHoldsForTheChecks(t *testing.T) {
 func TestAWorkersWarningShowsOnItsPageAndInTheOverview(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, Config{})
-		err := errors.Join(l.store.Register(t.Context(), yekbar.Registration{Consumer: "stock"}), l.store.SaveMinutes(t.Context(), []yekbar.WorkerMinute{{
+		err := errors.Join(l.store.Register(t.Context(), yekbar.Registration{Consumer: "stock"}), l.store.SaveMinutes(t.Context(), []storage.WorkerMinute{{
 			Width: 10 * time.Minute, Minute: time.Now(), SeenAt: time.Now(), Consumer: "stock", Worker: "w", Kind: "worker", State: "running",
 			Warnings: []yekbar.Warning{{Text: "it forgets", Mend: "remind it"}},
 		}}))

@@ -9,13 +9,14 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/webform"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func TestNoEnglishIsLeftInPersian(t *testing.T) {
 	l := newLab(t, Config{})
 	l.fill("", "data")
 	l.pausesItself()
-	must.Succeed(l, l.store.SaveMinutes(t.Context(), []yekbar.WorkerMinute{{
+	must.Succeed(l, l.store.SaveMinutes(t.Context(), []storage.WorkerMinute{{
 		Width: 10 * time.Minute, Minute: time.Now(), SeenAt: time.Now(), Consumer: "inventory", Worker: "w", Host: "h", Kind: "worker", State: "unhealthy",
 		Problems: []string{"the broker is unavailable (network timeout)", "handlers are stuck"},
 		Warnings: []yekbar.Warning{{Text: "old idempotency keys can't be deleted", Mend: "give each relay its own name, or none"}},

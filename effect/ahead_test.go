@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -42,7 +43,7 @@ func (s *counting) Start(ctx context.Context, consumer, id string, within time.D
 	return s.Store.Start(ctx, consumer, id, within)
 }
 
-func (s *counting) BeginCall(ctx context.Context, consumer, id string, repeat time.Duration) (yekbar.EffectCalls, bool, error) {
+func (s *counting) BeginCall(ctx context.Context, consumer, id string, repeat time.Duration) (storage.EffectCalls, bool, error) {
 	s.begun.Add(1)
 	return s.Store.BeginCall(ctx, consumer, id, repeat)
 }

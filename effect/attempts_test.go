@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -20,10 +21,10 @@ type deadlocking struct {
 	left int
 }
 
-func (s *deadlocking) BeginCall(ctx context.Context, consumer, id string, repeat time.Duration) (yekbar.EffectCalls, bool, error) {
+func (s *deadlocking) BeginCall(ctx context.Context, consumer, id string, repeat time.Duration) (storage.EffectCalls, bool, error) {
 	s.left--
 	if s.left >= 0 {
-		return yekbar.EffectCalls{}, false, yekbar.ErrTransient
+		return storage.EffectCalls{}, false, yekbar.ErrTransient
 	}
 	return s.Store.BeginCall(ctx, consumer, id, repeat)
 }

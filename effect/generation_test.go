@@ -18,6 +18,7 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/httpkey"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
@@ -47,7 +48,7 @@ func newTill(t *testing.T, store *memstore.Store) *till {
 		}
 		err = errors.Join(err, box.Add(ctx, tx, after))
 		session, _ := store.Bind(tx)
-		installation, _ := session.(yekbar.EffectSession).Installation(ctx)
+		installation, _ := session.(storage.EffectSession).Installation(ctx)
 		cause, _ := yekbar.CauseFrom(ctx)
 		s.identity = cause.MessageID
 		s.ids, s.first = []string{before.ID, charge.ID, after.ID}, messageids.Derive(installation, cause.Consumer, cause.MessageID, "effect", name, "", "", "0")

@@ -20,6 +20,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -72,7 +73,7 @@ func (l *rateLab) TakeTurn(ctx context.Context, consumer string, interval, withi
 	return untilTurn, taken, err
 }
 
-func (l *rateLab) ReadRate(ctx context.Context, consumer string) (yekbar.EffectRate, error) {
+func (l *rateLab) ReadRate(ctx context.Context, consumer string) (storage.EffectRate, error) {
 	l.rateReads.Add(1)
 	return l.store.ReadRate(ctx, consumer)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/records/errorkind"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
 	"github.com/yekbar-go/yekbar/internal/run/mark"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // This file tells the worker and the operator why a destination refuses calls.
@@ -66,7 +67,7 @@ const (
 
 // warnOfSameAnswer warns if the repeats of an unclear call get nowhere. A timeout and the statuses
 // from 500 are left out: they may come after the work, so no other meaning is safe.
-func (p *performer[Tx]) warnOfSameAnswer(h *yekbar.HeldMessage, calls yekbar.EffectCalls, err error) {
+func (p *performer[Tx]) warnOfSameAnswer(h *yekbar.HeldMessage, calls storage.EffectCalls, err error) {
 	var answer *statusError
 	if !errors.As(err, &answer) || IsNotDone(err) || answer.chosen || answer.status < 300 || answer.status >= 500 || answer.status == http.StatusRequestTimeout {
 		return

@@ -11,7 +11,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service/alarms"
 	"github.com/yekbar-go/yekbar/worker"
@@ -67,7 +67,7 @@ func (t *Telemetry) Watch(w *worker.Worker, attributes ...attribute.KeyValue) (s
 			report(workerMessages, float64(n), keyOutcome.String(outcome))
 		}
 		for reason, n := range s.Reasons {
-			report(heldMessages, float64(n), keyReason.String(reason), keyState.String(string(yekbar.StateOf(reason))))
+			report(heldMessages, float64(n), keyReason.String(reason), keyState.String(string(storage.StateOf(reason))))
 		}
 		var age time.Duration
 		if !s.OldestParked.IsZero() {

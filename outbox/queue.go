@@ -206,7 +206,7 @@ type Row struct {
 	Held    bool // an earlier row of its key must be sent first
 }
 
-// Version returns the version of a listed row, for yekbar.IfVersion. It changes when
+// Version returns the version of a listed row, for storage.IfVersion. It changes when
 // the row dies or is retried. A row's message never changes.
 func (r *Row) Version() yekbar.Version { return yekbar.Version(r.State) }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/destinations"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/yekbartest"
@@ -455,7 +456,7 @@ func TestTheFirstStartBesideARelayOfTheRelease(t *testing.T) {
 	} {
 		inLab(t, name, func(l *lab) {
 			now := time.Now()
-			must.Succeed(l.t, l.store.SaveMinutes(l.t.Context(), []yekbar.WorkerMinute{
+			must.Succeed(l.t, l.store.SaveMinutes(l.t.Context(), []storage.WorkerMinute{
 				{Width: time.Minute, Minute: now, SeenAt: now, Worker: "old", Kind: minutes.Relay, State: c.state, Setup: setup},
 			}))
 
@@ -470,7 +471,7 @@ func TestTheFirstStartBesideARelayOfTheRelease(t *testing.T) {
 // A withoutFigures is a store whose user may not read the table worker_minutes.
 type withoutFigures struct{ *memstore.Store }
 
-func (withoutFigures) LastMinutes(context.Context, time.Duration, time.Time) ([]yekbar.WorkerMinute, error) {
+func (withoutFigures) LastMinutes(context.Context, time.Duration, time.Time) ([]storage.WorkerMinute, error) {
 	return nil, errors.New("permission denied")
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/httpkey"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -220,7 +221,7 @@ func TestALateSourceIsCheckedLikeAnother(t *testing.T) {
 // A slowStore meets a fault in one of its first requests.
 type slowStore struct {
 	*memstore.Store
-	yekbar.Migrator
+	storage.Migrator
 	version, check, lease fault
 }
 

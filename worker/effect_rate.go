@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/worker/internal/request"
 )
 
@@ -21,8 +21,8 @@ const turnWithin = 10 * time.Second
 
 // A rateLimit gives an effect its turns. All workers share them through the database.
 type rateLimit struct {
-	store    yekbar.RateStore // nil: no limit
-	interval time.Duration    // between two turns
+	store    storage.RateStore // nil: no limit
+	interval time.Duration     // between two turns
 	consumer string
 	log      *slog.Logger
 
@@ -59,7 +59,7 @@ func (l *rateLimit) inheritPause(ctx context.Context, formerNames []string) erro
 	return nil
 }
 
-func (l *rateLimit) read(ctx context.Context) (yekbar.EffectRate, error) {
+func (l *rateLimit) read(ctx context.Context) (storage.EffectRate, error) {
 	ctx, cancel := context.WithTimeout(ctx, request.Timeout)
 	defer cancel()
 	return l.store.ReadRate(ctx, l.consumer)
@@ -126,7 +126,7 @@ func (w *Worker) awaitRateLimit(ctx context.Context, j *job) (result jobResult, 
 	untilTurn, taken, err := w.effects.takeTurn(ctx, j, w.consumer.Timeout())
 
 	// The destination may ask for a pause during the wait, so the rate is read again afterwards.
-	var rate yekbar.EffectRate
+	var rate storage.EffectRate
 	if taken && untilTurn > 0 {
 		w.wait(j, untilTurn)
 		if !w.stopped() {

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/worker/internal/failures"
 	"github.com/yekbar-go/yekbar/worker/internal/request"
 )
@@ -47,7 +48,7 @@ func (w *Worker) countWaiting(ctx context.Context, s *failures.Streak) {
 	ctx, cancel := context.WithTimeout(ctx, request.Timeout)
 	defer cancel()
 
-	filter := yekbar.HeadFilter{NoErrors: true}
+	filter := storage.HeadFilter{NoErrors: true}
 	filter.Consumer = w.consumer.Name()
 	filter.Limit = s.Limit()
 

@@ -18,6 +18,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -61,7 +62,7 @@ func resetSQL(ctx context.Context, can *abilities.Set, by yekbar.Actor) error {
 }
 
 // complete adds missing tables and initial rows. It migrates older tables.
-func (r *sqlReset) complete(ctx context.Context, migrator yekbar.Migrator) (err error) {
+func (r *sqlReset) complete(ctx context.Context, migrator storage.Migrator) (err error) {
 	if r.state, err = initialrows.Inspect(ctx, r.db, r.dialect, r.names); err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func TestStatusCountsTheMessagesBehindDeadLetters(t *testing.T) {
@@ -13,7 +14,7 @@ func TestStatusCountsTheMessagesBehindDeadLetters(t *testing.T) {
 	hold := func(id, key, reason string) {
 		must.Get(s.store.Hold(t.Context(), &yekbar.HeldMessage{
 			Consumer: "inventory", MessageID: id, Message: yekbar.Message{ID: id, OrderingKey: key},
-			State: yekbar.StateOf(reason), Reason: reason, Ordered: true,
+			State: storage.StateOf(reason), Reason: reason, Ordered: true,
 		}))
 	}
 

@@ -7,12 +7,13 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 // A wrapper has one ability of its own.
 type wrapper struct {
-	yekbar.RateStore
+	storage.RateStore
 	inner any
 }
 

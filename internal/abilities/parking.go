@@ -10,7 +10,7 @@ import (
 // A ParkingStore parks many messages in one transaction. That lets a worker park messages much
 // faster than it applies them. With a store that can't, it calls Hold for each.
 type ParkingStore interface {
-	// ParkAll parks those of the messages that have no claim, as Hold does with yekbar.Unclaimed,
+	// ParkAll parks those of the messages that have no claim, as Hold does with storage.Unclaimed,
 	// and in their order. They are parked messages of one consumer, with different IDs.
 	//
 	// It returns an answer for each message: Fresh if it was parked, and otherwise its old claim.

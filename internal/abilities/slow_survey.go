@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // pageSize is how many whole messages are read from the store at a time.
@@ -23,8 +24,8 @@ func (s slowSurveyor) ListConsumers(ctx context.Context) ([]yekbar.ConsumerStatu
 }
 
 // Tally describes the newest messages, because a store lists those first.
-func (s slowSurveyor) Tally(ctx context.Context, f yekbar.HeldFilter, _ int) (yekbar.Tally, error) {
-	t := yekbar.Tally{Reasons: map[string]int64{}}
+func (s slowSurveyor) Tally(ctx context.Context, f yekbar.HeldFilter, _ int) (storage.Tally, error) {
+	t := storage.Tally{Reasons: map[string]int64{}}
 	for h, err := range s.store.Held(ctx, f) {
 		if err != nil {
 			return t, err
@@ -39,12 +40,12 @@ func (s slowSurveyor) Tally(ctx context.Context, f yekbar.HeldFilter, _ int) (ye
 }
 
 // Heads may select too much: it ignores Called.
-func (s slowSurveyor) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[*yekbar.Head, error] {
-	return func(yield func(*yekbar.Head, error) bool) {
+func (s slowSurveyor) Heads(ctx context.Context, f storage.HeadFilter) iter.Seq2[*storage.Head, error] {
+	return func(yield func(*storage.Head, error) bool) {
 		// A store may hold a connection while it lists, and the caller may need it.
 		for all, left := f.HeldFilter, f.Limit; ; {
 			all.Limit = pageSize
-			var page []*yekbar.Head
+			var page []*storage.Head
 			for h, err := range s.store.Held(ctx, all) {
 				if err != nil {
 					yield(nil, err)
@@ -70,11 +71,11 @@ func (s slowSurveyor) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[
 }
 
 // Discarded returns neither reasons nor errors: only the store can read its copies.
-func (s slowSurveyor) Discarded(ctx context.Context, consumer string, limit int) (hs []*yekbar.Head, err error) {
+func (s slowSurveyor) Discarded(ctx context.Context, consumer string, limit int) (hs []*storage.Head, err error) {
 	if !s.restores {
 		return nil, nil
 	}
-	var found []*yekbar.Head
+	var found []*storage.Head
 	seen := map[string]bool{}
 	for e, err := range s.store.Audit(ctx, yekbar.AuditFilter{Consumer: consumer}) { // newest first
 		if err != nil {
@@ -86,7 +87,7 @@ func (s slowSurveyor) Discarded(ctx context.Context, consumer string, limit int)
 		}
 		seen[e.MessageID] = true
 		if discards && e.Detail != nil {
-			found = append(found, &yekbar.Head{HeldMessage: yekbar.HeldMessage{Consumer: consumer, MessageID: e.MessageID, At: e.At, Position: e.ID}})
+			found = append(found, &storage.Head{HeldMessage: yekbar.HeldMessage{Consumer: consumer, MessageID: e.MessageID, At: e.At, Position: e.ID}})
 		}
 	}
 	for _, h := range found {
@@ -109,8 +110,8 @@ func (s slowSurveyor) Discarded(ctx context.Context, consumer string, limit int)
 }
 
 // HeadOf returns a message without its content.
-func HeadOf(h *yekbar.HeldMessage) *yekbar.Head {
-	head := &yekbar.Head{HeldMessage: *h, PayloadBytes: len(h.Message.Payload)}
+func HeadOf(h *yekbar.HeldMessage) *storage.Head {
+	head := &storage.Head{HeldMessage: *h, PayloadBytes: len(h.Message.Payload)}
 	head.Message = yekbar.Message{Topic: h.Message.Topic, OrderingKey: h.Message.OrderingKey}
 	head.Raw = nil
 	head.Fingerprint = nil

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // MapTx keeps the optional interfaces of the store that it wraps.
@@ -32,7 +33,7 @@ func TestMapTx(t *testing.T) {
 	if _, ok := yekbar.Find[yekbar.HoldingStore](c); !ok {
 		t.Error("the wrapped store's HoldingStore was not found through the consumer")
 	}
-	if _, ok := yekbar.Find[yekbar.Migrator](c); ok {
+	if _, ok := yekbar.Find[storage.Migrator](c); ok {
 		t.Error("found a Migrator that is not there")
 	}
 	if s.Features() != f.Features() {

@@ -26,7 +26,7 @@ type BatchReader interface {
 	// Entries calls take for the audit entries about keys that were written under a consumer's name,
 	// in any order. They have only ID, Action, MessageID and Batch, and an empty Detail if one is stored.
 	Entries(ctx context.Context, consumer string, keys []string, take func(*yekbar.AuditEntry)) error
-	// Untried returns those of the keys that yekbar.ReplayStore.Untried would return.
+	// Untried returns those of the keys that storage.ReplayStore.Untried would return.
 	Untried(ctx context.Context, batch string, keys []string) ([]string, error)
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/service/alarms"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
@@ -32,7 +33,7 @@ func TestEachAlarmBeginsAndEnds(t *testing.T) {
 		}))
 		must.Succeed(t, recovery.Recover.Write(ctx, store, recovery.State{Stage: recovery.Rewound, Began: now.Add(-time.Hour)}, ada))
 		for _, kind := range []string{minutes.Relay, minutes.HTTP, minutes.Worker} {
-			must.Succeed(t, store.SaveMinutes(ctx, []yekbar.WorkerMinute{{
+			must.Succeed(t, store.SaveMinutes(ctx, []storage.WorkerMinute{{
 				Width: minutes.Narrow, Minute: now, SeenAt: now, Worker: kind, Kind: kind, State: minutes.Unhealthy,
 				Problems: []string{"a problem"}, Warnings: []yekbar.Warning{{Text: kind}},
 			}}))

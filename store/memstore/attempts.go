@@ -78,7 +78,7 @@ func (s *Store) ClearAttempts(ctx context.Context, consumer, messageID string) e
 	return err
 }
 
-// ClearAttempts implements yekbar.AttemptSession.
+// ClearAttempts implements storage.AttemptSession.
 func (s session) ClearAttempts(_ context.Context, in yekbar.AttemptStore, consumer, messageID string) (cleared bool, err error) {
 	t := s.t
 	if in != yekbar.AttemptStore(t.s) {

@@ -48,7 +48,7 @@ func (s *Store) Forget(ctx context.Context, consumer, messageID string, by yekba
 	})
 }
 
-// Restore implements yekbar.RestoreStore.
+// Restore implements storage.RestoreStore.
 func (s *Store) Restore(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
 	return s.act(ctx, yekbar.AuditEntry{Action: audit.Restore, Consumer: consumer, MessageID: messageID, By: by}, func(k claimKey, _ *yekbar.AuditEntry) error {
 		old, claimed := s.claims[k]

@@ -9,17 +9,18 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 var (
-	_ yekbar.EffectSession    = session{}
-	_ yekbar.WatermarkSession = session{}
-	_ yekbar.EffectStore      = (*Store)(nil)
-	_ yekbar.EffectOperator   = (*Store)(nil)
+	_ storage.EffectSession    = session{}
+	_ storage.WatermarkSession = session{}
+	_ storage.EffectStore      = (*Store)(nil)
+	_ storage.EffectOperator   = (*Store)(nil)
 )
 
-// PlanEffect implements yekbar.EffectSession.
+// PlanEffect implements storage.EffectSession.
 func (s session) PlanEffect(ctx context.Context, h *yekbar.HeldMessage, wait time.Duration) (yekbar.Claimed, error) {
 	t := s.t
 	if h.State != yekbar.StateParked {
@@ -61,7 +62,7 @@ func (s *Store) holdPlanned(hs []yekbar.HeldMessage) {
 	}
 }
 
-// EndEffect implements yekbar.EffectSession.
+// EndEffect implements storage.EffectSession.
 func (s session) EndEffect(_ context.Context, consumer, messageID string) error {
 	t := s.t
 	t.s.mu.Lock()
@@ -73,7 +74,7 @@ func (s session) EndEffect(_ context.Context, consumer, messageID string) error 
 	return nil
 }
 
-// ReadWatermark implements yekbar.WatermarkSession.
+// ReadWatermark implements storage.WatermarkSession.
 func (s session) ReadWatermark(_ context.Context, consumer string) (time.Time, error) {
 	t := s.t
 	t.s.mu.Lock()
@@ -83,17 +84,17 @@ func (s session) ReadWatermark(_ context.Context, consumer string) (time.Time, e
 
 // callsOf returns the record of an effect's calls, or an empty one. The caller holds
 // the lock.
-func (s *Store) callsOf(k claimKey) yekbar.EffectCalls {
+func (s *Store) callsOf(k claimKey) storage.EffectCalls {
 	c := s.effects[k]
 	c.Now, c.Answer = s.now(), slices.Clone(c.Answer)
 	return c
 }
 
-// BeginCall implements yekbar.EffectStore.
-func (s *Store) BeginCall(ctx context.Context, consumer, messageID string, repeat time.Duration) (c yekbar.EffectCalls, begun bool, err error) {
+// BeginCall implements storage.EffectStore.
+func (s *Store) BeginCall(ctx context.Context, consumer, messageID string, repeat time.Duration) (c storage.EffectCalls, begun bool, err error) {
 	k := claimKey{consumer, messageID}
 	err = s.whenLanded(ctx, "begin the call of an effect", k, func() error {
-		err := s.checkVersion(k, yekbar.WantedVersion(ctx))
+		err := s.checkVersion(k, storage.WantedVersion(ctx))
 		if s.held[k].State != yekbar.StateParked {
 			err = yekbar.ErrNotHeld
 		}
@@ -115,8 +116,8 @@ func (s *Store) BeginCall(ctx context.Context, consumer, messageID string, repea
 	return c, begun, err
 }
 
-// UndoCalls implements yekbar.EffectStore.
-func (s *Store) UndoCalls(ctx context.Context, consumer, messageID string, c yekbar.EffectCalls) (bool, error) {
+// UndoCalls implements storage.EffectStore.
+func (s *Store) UndoCalls(ctx context.Context, consumer, messageID string, c storage.EffectCalls) (bool, error) {
 	if err := ctx.Err(); err != nil {
 		return false, fmt.Errorf("memstore: record that the calls of effect %q of %q did nothing: %w", messageID, consumer, err)
 	}
@@ -133,7 +134,7 @@ func (s *Store) UndoCalls(ctx context.Context, consumer, messageID string, c yek
 	return true, nil
 }
 
-// SetAnswer implements yekbar.EffectStore.
+// SetAnswer implements storage.EffectStore.
 func (s *Store) SetAnswer(ctx context.Context, consumer, messageID string, answer []byte) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("memstore: store the answer to effect %q of %q: %w", messageID, consumer, err)
@@ -152,14 +153,14 @@ func (s *Store) setAnswer(k claimKey, answer []byte) {
 	s.effects[k] = c
 }
 
-// FindCalls implements yekbar.EffectOperator.
-func (s *Store) FindCalls(ctx context.Context, consumer string, messageIDs []string) (map[string]yekbar.EffectCalls, error) {
+// FindCalls implements storage.EffectOperator.
+func (s *Store) FindCalls(ctx context.Context, consumer string, messageIDs []string) (map[string]storage.EffectCalls, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("memstore: read the calls of the effects of %q: %w", consumer, err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	found := map[string]yekbar.EffectCalls{}
+	found := map[string]storage.EffectCalls{}
 	for _, id := range messageIDs {
 		if k := (claimKey{consumer, id}); s.hasCalls(k) {
 			found[id] = s.callsOf(k)
@@ -173,7 +174,7 @@ func (s *Store) hasCalls(k claimKey) bool {
 	return ok
 }
 
-// EffectDone implements yekbar.EffectOperator.
+// EffectDone implements storage.EffectOperator.
 func (s *Store) EffectDone(ctx context.Context, consumer, messageID string, answer []byte, by yekbar.Actor) error {
 	return s.act(ctx, yekbar.AuditEntry{Action: audit.Done, Consumer: consumer, MessageID: messageID, By: by, Detail: slices.Clone(answer)}, func(k claimKey, e *yekbar.AuditEntry) error {
 		if _, ok := s.held[k]; !ok {
@@ -187,7 +188,7 @@ func (s *Store) EffectDone(ctx context.Context, consumer, messageID string, answ
 	})
 }
 
-// RepeatEffect implements yekbar.EffectOperator.
+// RepeatEffect implements storage.EffectOperator.
 func (s *Store) RepeatEffect(ctx context.Context, consumer, messageID, key string, by yekbar.Actor) error {
 	return s.act(ctx, yekbar.AuditEntry{Action: audit.Again, Consumer: consumer, MessageID: messageID, By: by}, func(k claimKey, e *yekbar.AuditEntry) error {
 		if s.held[k].State != yekbar.StateDead {
@@ -206,7 +207,7 @@ func (s *Store) RepeatEffect(ctx context.Context, consumer, messageID, key strin
 	})
 }
 
-// AssumeCalled implements yekbar.EffectOperator.
+// AssumeCalled implements storage.EffectOperator.
 func (s *Store) AssumeCalled(ctx context.Context, consumer string, by yekbar.Actor) (n int, err error) {
 	if err := errorsOf(ctx, by); err != nil {
 		return 0, fmt.Errorf("memstore: assume that the effects of %q were called: %w", consumer, err)

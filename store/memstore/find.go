@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // Claim implements yekbar.OperatorStore.
@@ -23,7 +24,7 @@ func (s *Store) Claim(_ context.Context, consumer, messageID string) (yekbar.Cla
 	return c.claimed(), nil
 }
 
-// FindClaims implements yekbar.ClaimFinder.
+// FindClaims implements storage.ClaimFinder.
 func (s *Store) FindClaims(_ context.Context, consumer, id string) ([]string, error) {
 	if id == "" {
 		return nil, nil
@@ -100,7 +101,7 @@ func (s *Store) Consumers(context.Context) ([]yekbar.ConsumerStatus, error) {
 	return slices.SortedFunc(maps.Values(all), func(a, b yekbar.ConsumerStatus) int { return cmp.Compare(a.Name, b.Name) }), nil
 }
 
-// CountHeld implements yekbar.HeldCounter.
+// CountHeld implements storage.HeldCounter.
 func (s *Store) CountHeld(ctx context.Context, consumer string) (yekbar.ConsumerStatus, error) {
 	all, err := s.Consumers(ctx)
 	for _, c := range all {
@@ -113,14 +114,14 @@ func (s *Store) CountHeld(ctx context.Context, consumer string) (yekbar.Consumer
 
 // Held implements yekbar.OperatorStore.
 func (s *Store) Held(ctx context.Context, f yekbar.HeldFilter) iter.Seq2[*yekbar.HeldMessage, error] {
-	return listHeld(ctx, s, yekbar.HeadFilter{HeldFilter: f}, func(h yekbar.HeldMessage) *yekbar.HeldMessage {
+	return listHeld(ctx, s, storage.HeadFilter{HeldFilter: f}, func(h yekbar.HeldMessage) *yekbar.HeldMessage {
 		h = copyHeld(h)
 		return &h
 	})
 }
 
 // listHeld lists copies of the held messages that a filter selects, newest first.
-func listHeld[T any](ctx context.Context, s *Store, f yekbar.HeadFilter, copyOf func(yekbar.HeldMessage) *T) iter.Seq2[*T, error] {
+func listHeld[T any](ctx context.Context, s *Store, f storage.HeadFilter, copyOf func(yekbar.HeldMessage) *T) iter.Seq2[*T, error] {
 	return func(yield func(*T, error) bool) {
 		if err := ctx.Err(); err != nil {
 			yield(nil, fmt.Errorf("memstore: list the held messages: %w", err))
@@ -141,7 +142,7 @@ func listHeld[T any](ctx context.Context, s *Store, f yekbar.HeadFilter, copyOf 
 }
 
 // filterHeld returns the messages themselves. The caller holds the lock.
-func (s *Store) filterHeld(f yekbar.HeadFilter) []yekbar.HeldMessage {
+func (s *Store) filterHeld(f storage.HeadFilter) []yekbar.HeldMessage {
 	var hs []yekbar.HeldMessage
 	for k, h := range s.held {
 		if is(f.Consumer, h.Consumer) && is(f.MessageID, h.MessageID) && is(f.Reason, h.Reason) && is(f.State, h.State) &&

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-var _ yekbar.MinuteStore = (*Store)(nil)
+var _ storage.MinuteStore = (*Store)(nil)
 
 type minuteKey struct {
 	width            time.Duration
@@ -19,15 +19,15 @@ type minuteKey struct {
 	consumer, worker string
 }
 
-// MinuteClock implements yekbar.MinuteStore.
+// MinuteClock implements storage.MinuteStore.
 func (s *Store) MinuteClock(context.Context) (time.Time, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.now(), nil
 }
 
-// SaveMinutes implements yekbar.MinuteStore.
-func (s *Store) SaveMinutes(ctx context.Context, rows []yekbar.WorkerMinute) error {
+// SaveMinutes implements storage.MinuteStore.
+func (s *Store) SaveMinutes(ctx context.Context, rows []storage.WorkerMinute) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("memstore: save the figures of a worker: %w", err)
 	}
@@ -41,21 +41,21 @@ func (s *Store) SaveMinutes(ctx context.Context, rows []yekbar.WorkerMinute) err
 	return nil
 }
 
-func copyMinute(r yekbar.WorkerMinute) yekbar.WorkerMinute {
+func copyMinute(r storage.WorkerMinute) storage.WorkerMinute {
 	r.Problems, r.Topics, r.Warnings = slices.Clone(r.Problems), slices.Clone(r.Topics), slices.Clone(r.Warnings)
 	return r
 }
 
-// PruneMinutes implements yekbar.MinuteStore.
+// PruneMinutes implements storage.MinuteStore.
 func (s *Store) PruneMinutes(_ context.Context, before time.Time) (more bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.minutes, func(_ minuteKey, r yekbar.WorkerMinute) bool { return r.Minute.Before(before) })
+	maps.DeleteFunc(s.minutes, func(_ minuteKey, r storage.WorkerMinute) bool { return r.Minute.Before(before) })
 	return false, nil
 }
 
-// Minutes implements yekbar.MinuteStore.
-func (s *Store) Minutes(ctx context.Context, width time.Duration, from time.Time) (rows []yekbar.WorkerMinute, err error) {
+// Minutes implements storage.MinuteStore.
+func (s *Store) Minutes(ctx context.Context, width time.Duration, from time.Time) (rows []storage.WorkerMinute, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("memstore: read the figures of the workers: %w", err)
 	}
@@ -70,10 +70,10 @@ func (s *Store) Minutes(ctx context.Context, width time.Duration, from time.Time
 	return rows, nil
 }
 
-// LastMinutes implements yekbar.MinuteStore.
-func (s *Store) LastMinutes(ctx context.Context, width time.Duration, from time.Time) ([]yekbar.WorkerMinute, error) {
+// LastMinutes implements storage.MinuteStore.
+func (s *Store) LastMinutes(ctx context.Context, width time.Duration, from time.Time) ([]storage.WorkerMinute, error) {
 	rows, err := s.Minutes(ctx, width, from)
-	last := map[minuteKey]yekbar.WorkerMinute{}
+	last := map[minuteKey]storage.WorkerMinute{}
 	for _, r := range rows {
 		if k := (minuteKey{consumer: r.Consumer, worker: r.Worker}); r.Minute.After(last[k].Minute) {
 			last[k] = r
@@ -82,14 +82,14 @@ func (s *Store) LastMinutes(ctx context.Context, width time.Duration, from time.
 	return slices.Collect(maps.Values(last)), err
 }
 
-// SumMinutes implements yekbar.MinuteStore.
-func (s *Store) SumMinutes(ctx context.Context, width time.Duration, from time.Time) ([]yekbar.WorkerMinute, error) {
+// SumMinutes implements storage.MinuteStore.
+func (s *Store) SumMinutes(ctx context.Context, width time.Duration, from time.Time) ([]storage.WorkerMinute, error) {
 	rows, err := s.Minutes(ctx, width, from)
-	sums := map[minuteKey]yekbar.WorkerMinute{}
+	sums := map[minuteKey]storage.WorkerMinute{}
 	for _, r := range rows {
 		k := minuteKey{minute: r.Minute.Unix(), consumer: r.Consumer}
 		sum := sums[k]
-		sums[k] = yekbar.WorkerMinute{
+		sums[k] = storage.WorkerMinute{
 			Minute: r.Minute, Consumer: r.Consumer, MaxLag: max(sum.MaxLag, r.MaxLag), HasLag: sum.HasLag || r.HasLag,
 			Applied: sum.Applied + r.Applied, Duplicates: sum.Duplicates + r.Duplicates, Failed: sum.Failed + r.Failed, Died: sum.Died + r.Died,
 		}

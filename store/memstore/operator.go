@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/refuse"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // act runs an operator's change of a message, and writes it to the audit log. It
@@ -22,7 +23,7 @@ func (s *Store) act(ctx context.Context, e yekbar.AuditEntry, fn func(claimKey, 
 	}
 	k := claimKey{e.Consumer, e.MessageID}
 	return s.whenLanded(ctx, e.Action, k, func() error {
-		err := s.checkVersion(k, yekbar.WantedVersion(ctx))
+		err := s.checkVersion(k, storage.WantedVersion(ctx))
 		if err == nil {
 			err = fn(k, &e)
 		}
@@ -91,7 +92,7 @@ func (s *Store) Replay(ctx context.Context, consumer, messageID string, payload 
 	return s.replay(ctx, consumer, messageID, payload, by, false)
 }
 
-// ReplayAnyway implements yekbar.RepeatStore.
+// ReplayAnyway implements storage.RepeatStore.
 func (s *Store) ReplayAnyway(ctx context.Context, consumer, messageID string, payload []byte, by yekbar.Actor) error {
 	return s.replay(ctx, consumer, messageID, payload, by, true)
 }

@@ -5,21 +5,22 @@ import (
 	"errors"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-var _ yekbar.BulkStore = (*Store)(nil)
+var _ storage.BulkStore = (*Store)(nil)
 
-// DiscardMany implements yekbar.BulkStore.
+// DiscardMany implements storage.BulkStore.
 func (s *Store) DiscardMany(ctx context.Context, consumer string, messages map[string]yekbar.Version, by yekbar.Actor) ([]string, error) {
 	return s.changeMany(ctx, consumer, messages, by, s.Discard)
 }
 
-// MakeDueMany implements yekbar.BulkStore.
+// MakeDueMany implements storage.BulkStore.
 func (s *Store) MakeDueMany(ctx context.Context, consumer string, messages map[string]yekbar.Version, by yekbar.Actor) ([]string, error) {
 	return s.changeMany(ctx, consumer, messages, by, s.MakeDue)
 }
 
-// RestoreMany implements yekbar.BulkStore.
+// RestoreMany implements storage.BulkStore.
 func (s *Store) RestoreMany(ctx context.Context, consumer string, messageIDs []string, by yekbar.Actor) ([]string, error) {
 	return changeEach(messageIDs, func(id string) error { return s.Restore(ctx, consumer, id, by) })
 }
@@ -36,7 +37,7 @@ func (s *Store) changeMany(ctx context.Context, consumer string, messages map[st
 		}
 	}
 	s.mu.Unlock()
-	return changeEach(oldestFirst(hs), func(id string) error { return change(yekbar.IfVersion(ctx, messages[id]), consumer, id, by) })
+	return changeEach(oldestFirst(hs), func(id string) error { return change(storage.IfVersion(ctx, messages[id]), consumer, id, by) })
 }
 
 func changeEach(ids []string, change func(id string) error) (changed []string, _ error) {

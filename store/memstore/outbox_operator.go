@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/records/deepcopy"
 	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -150,7 +151,7 @@ func (q *outboxQueue) change(ctx context.Context, action string, position int64,
 	if row == nil || row.State == outbox.Sent {
 		return fmt.Errorf("memstore: position %d: %w", position, outbox.ErrNoRow)
 	}
-	if want := yekbar.WantedVersion(ctx); want != "" && want != row.Version() {
+	if want := storage.WantedVersion(ctx); want != "" && want != row.Version() {
 		return fmt.Errorf("memstore: position %d: %w", position, yekbar.ErrChanged)
 	}
 	e := yekbar.AuditEntry{Action: action, MessageID: row.Message.ID, By: by}

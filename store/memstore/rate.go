@@ -5,29 +5,29 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-var _ yekbar.RateStore = (*Store)(nil)
+var _ storage.RateStore = (*Store)(nil)
 
-// ReadRate implements yekbar.RateStore.
-func (s *Store) ReadRate(ctx context.Context, consumer string) (rate yekbar.EffectRate, err error) {
-	err = s.withRate(ctx, consumer, func(r *yekbar.EffectRate) { rate = *r })
+// ReadRate implements storage.RateStore.
+func (s *Store) ReadRate(ctx context.Context, consumer string) (rate storage.EffectRate, err error) {
+	err = s.withRate(ctx, consumer, func(r *storage.EffectRate) { rate = *r })
 	return rate, err
 }
 
-// TakeTurn implements yekbar.RateStore.
+// TakeTurn implements storage.RateStore.
 func (s *Store) TakeTurn(ctx context.Context, consumer string, interval, within time.Duration) (wait time.Duration, taken bool, err error) {
-	err = s.withRate(ctx, consumer, func(r *yekbar.EffectRate) { wait, taken = r.Take(interval, within) })
+	err = s.withRate(ctx, consumer, func(r *storage.EffectRate) { wait, taken = r.Take(interval, within) })
 	return wait, taken, err
 }
 
-// PauseCalls implements yekbar.RateStore.
+// PauseCalls implements storage.RateStore.
 func (s *Store) PauseCalls(ctx context.Context, consumer string, d time.Duration) error {
-	return s.withRate(ctx, consumer, func(r *yekbar.EffectRate) { r.PausedUntil = r.Now.Add(max(d, r.Pause())) })
+	return s.withRate(ctx, consumer, func(r *storage.EffectRate) { r.PausedUntil = r.Now.Add(max(d, r.Pause())) })
 }
 
-func (s *Store) withRate(ctx context.Context, consumer string, fn func(*yekbar.EffectRate)) error {
+func (s *Store) withRate(ctx context.Context, consumer string, fn func(*storage.EffectRate)) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("memstore: the rate limit of effect %q: %w", consumer, err)
 	}

@@ -10,9 +10,10 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/records/replays"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-var _ yekbar.ReplayStore = (*Store)(nil)
+var _ storage.ReplayStore = (*Store)(nil)
 
 // A batch is the first entry of a bulk replay in the audit log, and its End.
 type batch struct {
@@ -49,8 +50,8 @@ func (s *Store) entriesOf(b batch) (all map[string]*yekbar.AuditEntry, last *yek
 	return all, last
 }
 
-// ReplayMany implements yekbar.ReplayStore.
-func (s *Store) ReplayMany(ctx context.Context, r yekbar.BulkReplay, by yekbar.Actor) (replayed []string, err error) {
+// ReplayMany implements storage.ReplayStore.
+func (s *Store) ReplayMany(ctx context.Context, r storage.BulkReplay, by yekbar.Actor) (replayed []string, err error) {
 	failed := func(err error) error {
 		return fmt.Errorf("memstore: replay batch %q of consumer %q: %w", r.Batch, r.Consumer, err)
 	}
@@ -101,7 +102,7 @@ func oldestFirst(hs []yekbar.HeldMessage) (ids []string) {
 	return ids
 }
 
-// Untried implements yekbar.ReplayStore.
+// Untried implements storage.ReplayStore.
 func (s *Store) Untried(ctx context.Context, batch string) ([]string, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("memstore: list the untried messages of batch %q: %w", batch, err)
@@ -118,7 +119,7 @@ func (s *Store) Untried(ctx context.Context, batch string) ([]string, error) {
 	return oldestFirst(untried), nil
 }
 
-// StopReplay implements yekbar.ReplayStore.
+// StopReplay implements storage.ReplayStore.
 func (s *Store) StopReplay(ctx context.Context, batch string, messageIDs []string, by yekbar.Actor) (stopped []string, err error) {
 	if err := errorsOf(ctx, by); err != nil {
 		return nil, fmt.Errorf("memstore: stop batch %q: %w", batch, err)
@@ -150,8 +151,8 @@ func (s *Store) StopReplay(ctx context.Context, batch string, messageIDs []strin
 	return stopped, nil
 }
 
-// Replays implements yekbar.ReplayStore.
-func (s *Store) Replays(ctx context.Context, f yekbar.ReplayFilter) (all []yekbar.ReplayProgress, err error) {
+// Replays implements storage.ReplayStore.
+func (s *Store) Replays(ctx context.Context, f storage.ReplayFilter) (all []storage.ReplayProgress, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("memstore: read the progress of replays: %w", err)
 	}
@@ -165,8 +166,8 @@ func (s *Store) Replays(ctx context.Context, f yekbar.ReplayFilter) (all []yekba
 	return all, nil
 }
 
-func (s *Store) progress(b batch) yekbar.ReplayProgress {
-	p := yekbar.ReplayProgress{First: b.first, Consumer: s.presentName(b.first.Consumer), End: b.end}
+func (s *Store) progress(b batch) storage.ReplayProgress {
+	p := storage.ReplayProgress{First: b.first, Consumer: s.presentName(b.first.Consumer), End: b.end}
 	p.First.Errors = slices.Clone(p.First.Errors)
 	endings := map[string]string{} // by message ID
 	for i := s.auditIndex(b.first.ID); i < int64(len(s.audit)); i++ {

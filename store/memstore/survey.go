@@ -10,11 +10,12 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-var _ yekbar.Surveyor = (*Store)(nil)
+var _ storage.Surveyor = (*Store)(nil)
 
-// ListConsumers implements yekbar.Surveyor.
+// ListConsumers implements storage.Surveyor.
 func (s *Store) ListConsumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {
 	all, err := s.Consumers(ctx)
 	for i := range all {
@@ -27,22 +28,22 @@ func (s *Store) ListConsumers(ctx context.Context) ([]yekbar.ConsumerStatus, err
 	return all, err
 }
 
-// Tally implements yekbar.Surveyor.
-func (s *Store) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (yekbar.Tally, error) {
+// Tally implements storage.Surveyor.
+func (s *Store) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (storage.Tally, error) {
 	limit := f.Limit
 	f.Limit = 0
-	var all []*yekbar.Head
-	for h, err := range s.Heads(ctx, yekbar.HeadFilter{HeldFilter: f, NoErrors: true}) {
+	var all []*storage.Head
+	for h, err := range s.Heads(ctx, storage.HeadFilter{HeldFilter: f, NoErrors: true}) {
 		if err != nil {
-			return yekbar.Tally{}, err
+			return storage.Tally{}, err
 		}
 		all = append(all, h)
 	}
 	slices.Reverse(all)
 	if f.State == yekbar.StateParked {
-		slices.SortStableFunc(all, func(a, b *yekbar.Head) int { return a.Due.Compare(b.Due) })
+		slices.SortStableFunc(all, func(a, b *storage.Head) int { return a.Due.Compare(b.Due) })
 	}
-	t := yekbar.Tally{Count: int64(min(len(all), limit)), Reasons: map[string]int64{}}
+	t := storage.Tally{Count: int64(min(len(all), limit)), Reasons: map[string]int64{}}
 	for i, h := range all[:min(len(all), limit, sample)] {
 		if i == 0 || h.At.Before(t.Oldest) {
 			t.Oldest = h.At
@@ -52,10 +53,10 @@ func (s *Store) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (yek
 	return t, nil
 }
 
-// Heads implements yekbar.Surveyor.
-func (s *Store) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[*yekbar.Head, error] {
-	return listHeld(ctx, s, f, func(h yekbar.HeldMessage) *yekbar.Head {
-		head := &yekbar.Head{HeldMessage: h, PayloadBytes: len(h.Message.Payload)}
+// Heads implements storage.Surveyor.
+func (s *Store) Heads(ctx context.Context, f storage.HeadFilter) iter.Seq2[*storage.Head, error] {
+	return listHeld(ctx, s, f, func(h yekbar.HeldMessage) *storage.Head {
+		head := &storage.Head{HeldMessage: h, PayloadBytes: len(h.Message.Payload)}
 		head.Message = yekbar.Message{Topic: h.Message.Topic, OrderingKey: h.Message.OrderingKey}
 		head.Raw = nil
 		head.Fingerprint = nil
@@ -79,8 +80,8 @@ func (s *Store) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[*yekba
 	})
 }
 
-// Discarded implements yekbar.Surveyor.
-func (s *Store) Discarded(_ context.Context, consumer string, limit int) (hs []*yekbar.Head, err error) {
+// Discarded implements storage.Surveyor.
+func (s *Store) Discarded(_ context.Context, consumer string, limit int) (hs []*storage.Head, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	seen := map[string]bool{} // the newest entry of a message decides

@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-var _ yekbar.AttemptSession = (*txSession)(nil)
+var _ storage.AttemptSession = (*txSession)(nil)
 
 // keptErrors is how many errors of a message are kept: the last ones.
 const keptErrors = 10
@@ -105,7 +106,7 @@ func (s *Store) ClearAttempts(ctx context.Context, consumer, messageID string) e
 	}))
 }
 
-// ClearAttempts implements yekbar.AttemptSession.
+// ClearAttempts implements storage.AttemptSession.
 func (s *txSession) ClearAttempts(ctx context.Context, in yekbar.AttemptStore, consumer, messageID string) (cleared bool, err error) {
 	if in != yekbar.AttemptStore(s.store) {
 		return false, nil

@@ -50,7 +50,7 @@ func (s *Store) Forget(ctx context.Context, consumer, messageID string, by yekba
 	})
 }
 
-// Restore implements yekbar.RestoreStore.
+// Restore implements storage.RestoreStore.
 func (s *Store) Restore(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
 	e := yekbar.AuditEntry{Action: audit.Restore, Consumer: consumer, MessageID: messageID, By: by}
 	return s.act(ctx, e, func(t *transaction, e *yekbar.AuditEntry) error {

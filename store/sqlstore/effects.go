@@ -12,17 +12,18 @@ import (
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 var (
-	_ yekbar.EffectSession    = (*txSession)(nil)
-	_ yekbar.WatermarkSession = (*txSession)(nil)
-	_ yekbar.EffectStore      = (*Store)(nil)
+	_ storage.EffectSession    = (*txSession)(nil)
+	_ storage.WatermarkSession = (*txSession)(nil)
+	_ storage.EffectStore      = (*Store)(nil)
 )
 
-// PlanEffect implements yekbar.EffectSession.
+// PlanEffect implements storage.EffectSession.
 func (s *txSession) PlanEffect(ctx context.Context, h *yekbar.HeldMessage, wait time.Duration) (yekbar.Claimed, error) {
 	if err := s.keepOnOneShard(ctx); err != nil {
 		return yekbar.Claimed{}, err
@@ -72,7 +73,7 @@ func (s *txSession) planStepByStep(ctx context.Context, h *yekbar.HeldMessage, c
 	return got, failedTable, err
 }
 
-// EndEffect implements yekbar.EffectSession.
+// EndEffect implements storage.EffectSession.
 func (s *txSession) EndEffect(ctx context.Context, consumer, messageID string) error {
 	defer s.ownRole(ctx)()
 	err := s.exec(ctx, query.Clauses("DELETE FROM "+s.store.sql.Table(schema.EffectCalls), query.OfMessage), consumer, messageID)
@@ -82,7 +83,7 @@ func (s *txSession) EndEffect(ctx context.Context, consumer, messageID string) e
 	return nil
 }
 
-// ReadWatermark implements yekbar.WatermarkSession.
+// ReadWatermark implements storage.WatermarkSession.
 func (s *txSession) ReadWatermark(ctx context.Context, consumer string) (time.Time, error) {
 	defer s.ownRole(ctx)()
 	var watermark query.Instant
@@ -93,16 +94,16 @@ func (s *txSession) ReadWatermark(ctx context.Context, consumer string) (time.Ti
 	return watermark.Time, nil
 }
 
-// BeginCall implements yekbar.EffectStore. All callers lock the parked message first.
+// BeginCall implements storage.EffectStore. All callers lock the parked message first.
 // So they read the record one after the other, and wait for a transaction that
 // applies the effect.
-func (s *Store) BeginCall(ctx context.Context, consumer, messageID string, repeat time.Duration) (c yekbar.EffectCalls, begun bool, err error) {
+func (s *Store) BeginCall(ctx context.Context, consumer, messageID string, repeat time.Duration) (c storage.EffectCalls, begun bool, err error) {
 	err = s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
 		h, err := t.lockHeld(consumer, messageID)
 		if err == nil && (h == nil || h.State != yekbar.StateParked) {
 			err = yekbar.ErrNotHeld
 		}
-		if err = cmp.Or(err, yekbar.WantedVersion(ctx).Check(h)); err != nil {
+		if err = cmp.Or(err, storage.WantedVersion(ctx).Check(h)); err != nil {
 			return false, err
 		}
 		// With a record, the next statement also reads the database's clock and the alarm.
@@ -117,13 +118,13 @@ func (s *Store) BeginCall(ctx context.Context, consumer, messageID string, repea
 		return true, t.setCalls(consumer, messageID, c)
 	})
 	if err != nil {
-		return yekbar.EffectCalls{}, false, fmt.Errorf("sqlstore: begin the call of effect %q of %q: %w", messageID, consumer, err)
+		return storage.EffectCalls{}, false, fmt.Errorf("sqlstore: begin the call of effect %q of %q: %w", messageID, consumer, err)
 	}
 	return c, begun, nil
 }
 
-// UndoCalls implements yekbar.EffectStore.
-func (s *Store) UndoCalls(ctx context.Context, consumer, messageID string, c yekbar.EffectCalls) (undone bool, err error) {
+// UndoCalls implements storage.EffectStore.
+func (s *Store) UndoCalls(ctx context.Context, consumer, messageID string, c storage.EffectCalls) (undone bool, err error) {
 	err = s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
 		stored, found, err := t.lockCalls(consumer, messageID)
 		if err != nil || !found || stored.Calls != c.Calls {
@@ -138,13 +139,13 @@ func (s *Store) UndoCalls(ctx context.Context, consumer, messageID string, c yek
 	return undone, nil
 }
 
-func undo(c yekbar.EffectCalls) yekbar.EffectCalls {
+func undo(c storage.EffectCalls) storage.EffectCalls {
 	c.Undone = c.Calls
 	c.BegunAt = time.Time{}
 	return c
 }
 
-// SetAnswer implements yekbar.EffectStore.
+// SetAnswer implements storage.EffectStore.
 func (s *Store) SetAnswer(ctx context.Context, consumer, messageID string, answer []byte) error {
 	err := s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
 		return true, t.Exec(query.Clauses("UPDATE "+s.sql.Table(schema.EffectCalls), "SET answer = ?", query.OfMessage), notNull(answer), consumer, messageID)
@@ -165,7 +166,7 @@ func notNull(b []byte) []byte {
 
 // lockCalls reads the record of an effect's calls, if there is one, and keeps others
 // from changing it until the transaction ends.
-func (t *transaction) lockCalls(consumer, messageID string) (c yekbar.EffectCalls, found bool, err error) {
+func (t *transaction) lockCalls(consumer, messageID string) (c storage.EffectCalls, found bool, err error) {
 	d := t.store.sql
 	err = t.Query(func(rows *sql.Rows) error {
 		found = true
@@ -176,7 +177,7 @@ func (t *transaction) lockCalls(consumer, messageID string) (c yekbar.EffectCall
 
 // lockCallsUnlessAlarm is lockCalls, but fails while the alarm of a restore holds the effect. It
 // reads the alarm in the same statement, to save each call a round trip.
-func (t *transaction) lockCallsUnlessAlarm(consumer, messageID string) (c yekbar.EffectCalls, err error) {
+func (t *transaction) lockCallsUnlessAlarm(consumer, messageID string) (c storage.EffectCalls, err error) {
 	d := t.store.sql
 	newestAlarm := query.Clauses(
 		"SELECT "+d.Bytes("detail"),
@@ -198,7 +199,7 @@ func (t *transaction) lockCallsUnlessAlarm(consumer, messageID string) (c yekbar
 }
 
 // setCalls writes the record that lockCalls has read.
-func (t *transaction) setCalls(consumer, messageID string, c yekbar.EffectCalls) error {
+func (t *transaction) setCalls(consumer, messageID string, c storage.EffectCalls) error {
 	d, value := t.store.sql, t.store.sql.TimeValue
 	var key any // NULL
 	if c.Key != "" {
@@ -222,7 +223,7 @@ func (s statements) callColumns() string {
 }
 
 // scanCalls scans callColumns, and the columns after them into more.
-func scanCalls(rows *sql.Rows, c *yekbar.EffectCalls, more ...any) error {
+func scanCalls(rows *sql.Rows, c *storage.EffectCalls, more ...any) error {
 	var begun, called, now query.Instant
 	err := rows.Scan(append([]any{&c.Calls, &c.Undone, &begun, &called, &now, &c.Answer, query.Encoded(&c.Key)}, more...)...)
 	c.BegunAt = begun.Time

@@ -9,21 +9,22 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-var _ yekbar.EffectOperator = (*Store)(nil)
+var _ storage.EffectOperator = (*Store)(nil)
 
-// FindCalls implements yekbar.EffectOperator.
-func (s *Store) FindCalls(ctx context.Context, consumer string, messageIDs []string) (map[string]yekbar.EffectCalls, error) {
-	found := map[string]yekbar.EffectCalls{}
+// FindCalls implements storage.EffectOperator.
+func (s *Store) FindCalls(ctx context.Context, consumer string, messageIDs []string) (map[string]storage.EffectCalls, error) {
+	found := map[string]storage.EffectCalls{}
 	if len(messageIDs) == 0 {
 		return found, nil
 	}
 	among, args := s.sql.Among(messageIDs)
 	err := s.read(ctx, func(rows *sql.Rows) error {
-		var c yekbar.EffectCalls
+		var c storage.EffectCalls
 		var id string
 		err := scanCalls(rows, &c, &id)
 		found[id] = c
@@ -39,7 +40,7 @@ func (s *Store) FindCalls(ctx context.Context, consumer string, messageIDs []str
 	return found, nil
 }
 
-// EffectDone implements yekbar.EffectOperator.
+// EffectDone implements storage.EffectOperator.
 func (s *Store) EffectDone(ctx context.Context, consumer, messageID string, answer []byte, by yekbar.Actor) error {
 	e := yekbar.AuditEntry{Action: audit.Done, Consumer: consumer, MessageID: messageID, By: by, Detail: answer}
 	return s.actOnHeld(ctx, e, []yekbar.State{yekbar.StateParked, yekbar.StateDead}, func(t *transaction, e *yekbar.AuditEntry, _ *yekbar.HeldMessage) error {
@@ -54,7 +55,7 @@ func (s *Store) EffectDone(ctx context.Context, consumer, messageID string, answ
 	})
 }
 
-// RepeatEffect implements yekbar.EffectOperator.
+// RepeatEffect implements storage.EffectOperator.
 func (s *Store) RepeatEffect(ctx context.Context, consumer, messageID, key string, by yekbar.Actor) error {
 	if n := len(schema.EncodeText(key)); n > maxCallKey {
 		return fmt.Errorf("sqlstore: repeat effect %q of %q: the new key has %d bytes; use at most %d", messageID, consumer, n, maxCallKey)
@@ -76,7 +77,7 @@ func (s *Store) RepeatEffect(ctx context.Context, consumer, messageID, key strin
 // maxCallKey is the longest key that the table effect_calls holds, in bytes.
 const maxCallKey = 255
 
-// AssumeCalled implements yekbar.EffectOperator. It first makes sure that each held
+// AssumeCalled implements storage.EffectOperator. It first makes sure that each held
 // message has a record, which it also locks. Then one statement counts the calls.
 func (s *Store) AssumeCalled(ctx context.Context, consumer string, by yekbar.Actor) (int, error) {
 	d, effects, n := s.sql, s.sql.Table(schema.EffectCalls), int64(0)

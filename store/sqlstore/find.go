@@ -37,7 +37,7 @@ func (s *Store) Claim(ctx context.Context, consumer, messageID string) (c yekbar
 	return c, nil
 }
 
-// FindClaims implements yekbar.ClaimFinder. It reads all claims only if it can't jump from
+// FindClaims implements storage.ClaimFinder. It reads all claims only if it can't jump from
 // one scope and source to the next.
 func (s *Store) FindClaims(ctx context.Context, consumer, id string) ([]string, error) {
 	if id == "" {

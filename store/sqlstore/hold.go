@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
@@ -40,14 +41,14 @@ func (s *Store) Hold(ctx context.Context, h *yekbar.HeldMessage) (held bool, err
 
 // hold writes a message and its claim, by the rules of yekbar.HoldingStore.
 func (t *transaction) hold(h *yekbar.HeldMessage) (held bool, err error) {
-	want := yekbar.WantedVersion(t.ctx)
+	want := storage.WantedVersion(t.ctx)
 	fresh, err := t.claimToHold(h, want)
 	if err != nil {
 		return false, err
 	}
 
 	// The caller wants to replace a certain held message, but that message is gone.
-	expectsHeld := want != "" && want != yekbar.Unclaimed
+	expectsHeld := want != "" && want != storage.Unclaimed
 	if fresh && expectsHeld {
 		return false, yekbar.ErrChanged
 	}
@@ -64,7 +65,7 @@ func (t *transaction) hold(h *yekbar.HeldMessage) (held bool, err error) {
 		case state == "":
 			return false, errClaimGone
 		case want != "":
-			// With yekbar.IfVersion, the version decides instead of the state.
+			// With storage.IfVersion, the version decides instead of the state.
 			stored, err := t.lockHeld(h.Consumer, h.MessageID)
 			if err = cmp.Or(err, want.Check(stored)); err != nil {
 				return false, err
@@ -96,8 +97,8 @@ func (t *transaction) claimToHold(h *yekbar.HeldMessage, want yekbar.Version) (f
 		return false, err
 	}
 
-	// For yekbar.Unclaimed, the claim of an ignored message doesn't count, and is replaced.
-	if want == yekbar.Unclaimed && messageids.IsIgnored(claimed[0].Result) {
+	// For storage.Unclaimed, the claim of an ignored message doesn't count, and is replaced.
+	if want == storage.Unclaimed && messageids.IsIgnored(claimed[0].Result) {
 		claim.Replaces = claimed[0].Result
 		claimed, err = t.claim([]yekbar.Claim{claim}, h.State)
 		if err != nil {

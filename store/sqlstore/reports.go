@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/reports"
 )
@@ -13,8 +14,8 @@ import (
 // The package reports has the statements of these methods.
 
 var (
-	_ yekbar.Surveyor    = (*Store)(nil)
-	_ yekbar.MinuteStore = (*Store)(nil)
+	_ storage.Surveyor    = (*Store)(nil)
+	_ storage.MinuteStore = (*Store)(nil)
 )
 
 func (s *Store) reports() reports.Reporter {
@@ -26,63 +27,63 @@ func (s *Store) Consumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) 
 	return s.reports().Consumers(ctx)
 }
 
-// CountHeld implements yekbar.HeldCounter.
+// CountHeld implements storage.HeldCounter.
 func (s *Store) CountHeld(ctx context.Context, consumer string) (yekbar.ConsumerStatus, error) {
 	return s.reports().CountHeld(ctx, consumer)
 }
 
-// ListConsumers implements yekbar.Surveyor.
+// ListConsumers implements storage.Surveyor.
 func (s *Store) ListConsumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {
 	return s.reports().ListConsumers(ctx)
 }
 
-// Tally implements yekbar.Surveyor. It reads the rows of a sample, and counts the
+// Tally implements storage.Surveyor. It reads the rows of a sample, and counts the
 // others in an index.
-func (s *Store) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (yekbar.Tally, error) {
+func (s *Store) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (storage.Tally, error) {
 	return s.reports().Tally(ctx, f, s.searches.FloorFor(f), sample)
 }
 
-// Heads implements yekbar.Surveyor.
-func (s *Store) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[*yekbar.Head, error] {
+// Heads implements storage.Surveyor.
+func (s *Store) Heads(ctx context.Context, f storage.HeadFilter) iter.Seq2[*storage.Head, error] {
 	return s.reports().Heads(ctx, f)
 }
 
-// Discarded implements yekbar.Surveyor. It walks through the consumer's discards and
+// Discarded implements storage.Surveyor. It walks through the consumer's discards and
 // restores until it has enough.
-func (s *Store) Discarded(ctx context.Context, consumer string, limit int) (hs []*yekbar.Head, err error) {
+func (s *Store) Discarded(ctx context.Context, consumer string, limit int) (hs []*storage.Head, err error) {
 	return s.reports().Discarded(ctx, consumer, limit)
 }
 
-// MinuteClock implements yekbar.MinuteStore.
+// MinuteClock implements storage.MinuteStore.
 func (s *Store) MinuteClock(ctx context.Context) (time.Time, error) {
 	return s.reports().MinuteClock(ctx)
 }
 
-// SaveMinutes implements yekbar.MinuteStore. Workers never write the same row, so the nodes
+// SaveMinutes implements storage.MinuteStore. Workers never write the same row, so the nodes
 // of a Galera cluster have no conflict. Calls at the same moment share a statement.
-func (s *Store) SaveMinutes(ctx context.Context, rows []yekbar.WorkerMinute) error {
+func (s *Store) SaveMinutes(ctx context.Context, rows []storage.WorkerMinute) error {
 	return s.reports().SaveMinutes(ctx, rows)
 }
 
-// PruneMinutes implements yekbar.MinuteStore. It deletes the oldest half hour, a range of
+// PruneMinutes implements storage.MinuteStore. It deletes the oldest half hour, a range of
 // the primary key. If no row is old enough, it locks and writes nothing.
 func (s *Store) PruneMinutes(ctx context.Context, before time.Time) (more bool, err error) {
 	return s.reports().PruneMinutes(ctx, before)
 }
 
-// Minutes implements yekbar.MinuteStore.
-func (s *Store) Minutes(ctx context.Context, width time.Duration, from time.Time) ([]yekbar.WorkerMinute, error) {
+// Minutes implements storage.MinuteStore.
+func (s *Store) Minutes(ctx context.Context, width time.Duration, from time.Time) ([]storage.WorkerMinute, error) {
 	return s.reports().Minutes(ctx, width, from)
 }
 
-// LastMinutes implements yekbar.MinuteStore.
-func (s *Store) LastMinutes(ctx context.Context, width time.Duration, from time.Time) ([]yekbar.WorkerMinute, error) {
+// LastMinutes implements storage.MinuteStore.
+func (s *Store) LastMinutes(ctx context.Context, width time.Duration, from time.Time) ([]storage.WorkerMinute, error) {
 	return s.reports().LastMinutes(ctx, width, from)
 }
 
-// SumMinutes implements yekbar.MinuteStore. It groups in the order of the primary key, which
+// SumMinutes implements storage.MinuteStore. It groups in the order of the primary key, which
 // needs no sorting.
-func (s *Store) SumMinutes(ctx context.Context, width time.Duration, from time.Time) (sums []yekbar.WorkerMinute, err error) {
+func (s *Store) SumMinutes(ctx context.Context, width time.Duration, from time.Time) (sums []storage.WorkerMinute, err error) {
 	return s.reports().SumMinutes(ctx, width, from)
 }
 

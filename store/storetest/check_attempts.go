@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func attemptChecks[Tx any]() []check[Tx] {
@@ -189,7 +190,7 @@ func sessionClears[Tx any](e *env[Tx]) {
 		cleared, able := false, false
 		_, err := e.settle([]yekbar.Claim{claim(c.id)}, func(ctx context.Context, tx Tx, _ []int) error {
 			bound, err := e.Store.Bind(tx)
-			if s, ok := bound.(yekbar.AttemptSession); ok {
+			if s, ok := bound.(storage.AttemptSession); ok {
 				able = true
 				cleared, err = s.ClearAttempts(ctx, c.in, suite, c.id)
 			}
@@ -199,7 +200,7 @@ func sessionClears[Tx any](e *env[Tx]) {
 		case !errors.Is(err, c.result):
 			e.Fatalf("%s: the attempt returned error %v, want %v", c.id, err, c.result)
 		case !able:
-			e.lacks("yekbar.AttemptSession")
+			e.lacks("storage.AttemptSession")
 		case cleared && c.id == "wrapped":
 			e.Errorf("ClearAttempts returned true for a store that wraps the session's own, want false")
 		}

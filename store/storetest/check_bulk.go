@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func bulkChecks[Tx any]() []check[Tx] {
@@ -12,7 +13,7 @@ func bulkChecks[Tx any]() []check[Tx] {
 }
 
 func changeMany[Tx any](e *env[Tx]) {
-	s := optional[yekbar.BulkStore](e)
+	s := optional[storage.BulkStore](e)
 	// The store may leave out any message, so one does the rest.
 	change := func(what string, want []string, many func() ([]string, error), one func(id string) error) {
 		e.Helper()
@@ -47,7 +48,7 @@ func changeMany[Tx any](e *env[Tx]) {
 		func() ([]string, error) {
 			return s.RestoreMany(e.ctx, suite, []string{"a", "b", "changed", "parked", "nobody"}, someone)
 		},
-		func(id string) error { return optional[yekbar.RestoreStore](e).Restore(e.ctx, suite, id, someone) })
+		func(id string) error { return optional[storage.RestoreStore](e).Restore(e.ctx, suite, id, someone) })
 	e.wantState("parked", yekbar.StateParked)
 	for _, want := range whole {
 		got := e.one(want.MessageID)

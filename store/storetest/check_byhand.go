@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -31,7 +32,7 @@ func replayAnyway[Tx any](e *env[Tx]) {
 	}
 	e.wantDue(10, time.Hour)
 	e.wantActions()
-	anyway := optional[yekbar.RepeatStore](e)
+	anyway := optional[storage.RepeatStore](e)
 	e.done("ReplayAnyway", func() error { return anyway.ReplayAnyway(e.ctx, suite, yekbar.ReasonConflict, nil, someone) })
 	e.wantDue(10, time.Hour, yekbar.ReasonConflict)
 	e.refused("ReplayAnyway of a message that was never held", yekbar.ErrNotHeld, func() error {
@@ -51,7 +52,7 @@ func replaysUndecoded[Tx any](e *env[Tx]) {
 		return func() error { return s.Replay(e.ctx, suite, "m-1", payload, someone) }
 	}
 	e.refused("Replay, without a payload, of a message that was never decoded", yekbar.ErrUndecoded, replay(nil))
-	if anyway, ok := yekbar.Find[yekbar.RepeatStore](e.Store); ok {
+	if anyway, ok := yekbar.Find[storage.RepeatStore](e.Store); ok {
 		e.refused("ReplayAnyway, without a payload, of a message that was never decoded", yekbar.ErrUndecoded, func() error {
 			return anyway.ReplayAnyway(e.ctx, suite, "m-1", nil, someone)
 		})
@@ -65,7 +66,7 @@ func replaysUndecoded[Tx any](e *env[Tx]) {
 }
 
 func restores[Tx any](e *env[Tx]) {
-	s, r := e.operator(), optional[yekbar.RestoreStore](e)
+	s, r := e.operator(), optional[storage.RestoreStore](e)
 	restore := func(id string) error { return r.Restore(e.ctx, suite, id, someone) }
 	e.refused("Restore of an unknown message", yekbar.ErrNotDiscarded, func() error { return restore("m-1") })
 	want := e.bury("m-1", ofKey("k"), func(h *yekbar.HeldMessage) {
@@ -141,7 +142,7 @@ func outboxRestores[Tx any](e *env[Tx]) {
 }
 
 func findsClaims[Tx any](e *env[Tx]) {
-	f := optional[yekbar.ClaimFinder](e)
+	f := optional[storage.ClaimFinder](e)
 	identity := func(source, id string) string {
 		s, err := (&yekbar.Message{Source: source, ID: id}).Identity()
 		if err != nil {

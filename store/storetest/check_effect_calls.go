@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func effectCallChecks[Tx any]() []check[Tx] {
@@ -28,7 +29,7 @@ func effectCallChecks[Tx any]() []check[Tx] {
 const always time.Duration = math.MaxInt64
 
 // tryCall calls BeginCall.
-func (e *env[Tx]) tryCall(id string, repeat time.Duration) (c yekbar.EffectCalls, begun bool, err error) {
+func (e *env[Tx]) tryCall(id string, repeat time.Duration) (c storage.EffectCalls, begun bool, err error) {
 	begun, err = retry(e.ctx, func() (begun bool, err error) {
 		c, begun, err = e.effects().BeginCall(e.ctx, suite, id, repeat)
 		return begun, err
@@ -37,7 +38,7 @@ func (e *env[Tx]) tryCall(id string, repeat time.Duration) (c yekbar.EffectCalls
 }
 
 // beginCall calls BeginCall, which must begin a call or not.
-func (e *env[Tx]) beginCall(id string, repeat time.Duration, want bool) yekbar.EffectCalls {
+func (e *env[Tx]) beginCall(id string, repeat time.Duration, want bool) storage.EffectCalls {
 	e.Helper()
 	c, begun, err := e.tryCall(id, repeat)
 	if err != nil {
@@ -50,10 +51,10 @@ func (e *env[Tx]) beginCall(id string, repeat time.Duration, want bool) yekbar.E
 }
 
 // findCalls returns the records of effects.
-func (e *env[Tx]) findCalls(consumer string, ids ...string) map[string]yekbar.EffectCalls {
+func (e *env[Tx]) findCalls(consumer string, ids ...string) map[string]storage.EffectCalls {
 	e.Helper()
 	o := e.effectOperator()
-	return get(e, "FindCalls", func() (map[string]yekbar.EffectCalls, error) { return o.FindCalls(e.ctx, consumer, ids) })
+	return get(e, "FindCalls", func() (map[string]storage.EffectCalls, error) { return o.FindCalls(e.ctx, consumer, ids) })
 }
 
 // wantRecords checks which of the effects e-1 and e-2 have a record.
@@ -70,7 +71,7 @@ const none time.Duration = -1
 
 // wantCalls compares a record. age is how long ago the first unclear call began, or
 // none.
-func (e *env[Tx]) wantCalls(c yekbar.EffectCalls, calls, undone int, age time.Duration) {
+func (e *env[Tx]) wantCalls(c storage.EffectCalls, calls, undone int, age time.Duration) {
 	e.Helper()
 	ok := c.Calls == calls && c.Undone == undone && !c.Now.IsZero()
 	if age == none {
@@ -84,7 +85,7 @@ func (e *env[Tx]) wantCalls(c yekbar.EffectCalls, calls, undone int, age time.Du
 }
 
 // wantLastCall compares how long ago the last call began.
-func (e *env[Tx]) wantLastCall(c yekbar.EffectCalls, age time.Duration) {
+func (e *env[Tx]) wantLastCall(c storage.EffectCalls, age time.Duration) {
 	e.Helper()
 	if !within(c.Now.Sub(c.CalledAt), age) {
 		e.Errorf("the last call of an effect began at %v, want %v before %v", c.CalledAt, age, c.Now)
@@ -151,17 +152,17 @@ func callAgain[Tx any](e *env[Tx]) {
 
 func callsUndone[Tx any](e *env[Tx]) {
 	s := e.effects()
-	undo := func(c yekbar.EffectCalls) (bool, error) {
+	undo := func(c storage.EffectCalls) (bool, error) {
 		return retry(e.ctx, func() (bool, error) { return s.UndoCalls(e.ctx, suite, "e-1", c) })
 	}
-	want := func(c yekbar.EffectCalls, want bool) {
+	want := func(c storage.EffectCalls, want bool) {
 		e.Helper()
 		if ok, err := undo(c); err != nil || ok != want {
 			e.Errorf("UndoCalls returned %v and error %v, want %v", ok, err, want)
 		}
 	}
 	e.mustPlan("m-1", planned("e-1"))
-	want(yekbar.EffectCalls{Calls: 1}, false) // the effect has no record
+	want(storage.EffectCalls{Calls: 1}, false) // the effect has no record
 	c := e.beginCall("e-1", 0, true)
 	want(c, true)
 	want(c, true) // the other process, before the first one goes on

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func entityChecks[Tx any]() []check[Tx] {
@@ -180,7 +181,7 @@ func entityInFlight[Tx any](e *env[Tx]) {
 }
 
 func outdatedReplay[Tx any](e *env[Tx]) {
-	c, replays := e.guarded(suite, longWait, nil), optional[yekbar.ReplayStore](e)
+	c, replays := e.guarded(suite, longWait, nil), optional[storage.ReplayStore](e)
 	e.bury("old", func(h *yekbar.HeldMessage) { h.Message.Payload = []byte("a 7") })
 	e.wantSteps(c, versionStep{"a 8", "applied"})
 	e.age()
@@ -189,7 +190,7 @@ func outdatedReplay[Tx any](e *env[Tx]) {
 	e.wantClaims(1)
 
 	dead := e.one("old")
-	bulk := yekbar.BulkReplay{Batch: "b", Consumer: suite, End: dead.Position, Messages: map[string]yekbar.Version{"old": dead.HoldVersion()}}
+	bulk := storage.BulkReplay{Batch: "b", Consumer: suite, End: dead.Position, Messages: map[string]yekbar.Version{"old": dead.HoldVersion()}}
 	get(e, "ReplayMany", func() ([]string, error) { return replays.ReplayMany(e.ctx, bulk, someone) })
 	r, err := c.ProcessHeld(e.ctx, e.takeOne())
 	e.wantStep(versionStep{"a 7", "outdated"}, r, err)
@@ -197,7 +198,7 @@ func outdatedReplay[Tx any](e *env[Tx]) {
 	if got := e.audit(yekbar.AuditFilter{Consumer: suite, MessageID: "old"}); len(got) != 2 || got[0].Action != "outdated" || !strings.Contains(got[0].By.Reason, r.Why) {
 		e.Errorf("the audit log has %d entries of the message, want the replay, and one that says why it was skipped", len(got))
 	}
-	all := get(e, "Replays", func() ([]yekbar.ReplayProgress, error) { return replays.Replays(e.ctx, yekbar.ReplayFilter{}) })
+	all := get(e, "Replays", func() ([]storage.ReplayProgress, error) { return replays.Replays(e.ctx, storage.ReplayFilter{}) })
 	if len(all) != 1 || all[0].Outdated != 1 || all[0].Applied != 0 {
 		e.Errorf("the progress is %+v, want one outdated message", all)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func envelopeChecks[Tx any]() []check[Tx] {
@@ -99,7 +100,7 @@ func heldEnvelopes[Tx any](e *env[Tx]) {
 	}
 
 	operator, canForget := yekbar.Find[yekbar.OperatorStore](e.Store)
-	if s, ok := yekbar.Find[yekbar.RestoreStore](e.Store); ok && canForget {
+	if s, ok := yekbar.Find[storage.RestoreStore](e.Store); ok && canForget {
 		e.done("Forget", func() error { return operator.Forget(e.ctx, suite, "dead", someone) })
 		e.done("Restore", func() error { return s.Restore(e.ctx, suite, "dead", someone) })
 		e.wantEnvelope("dead", want)
@@ -131,7 +132,7 @@ func ignoredEnvelopes[Tx any](e *env[Tx]) {
 
 	h := held("parked", yekbar.StateParked, yekbar.ReasonDelayed)
 	ofType("placed")(h)
-	e.done("Hold with Unclaimed over the claim of an ignored message", e.holdIf(yekbar.Unclaimed, h))
+	e.done("Hold with Unclaimed over the claim of an ignored message", e.holdIf(storage.Unclaimed, h))
 	e.wantEnvelope("parked", h.Envelope())
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -55,7 +56,7 @@ func (e *env[Tx]) erase(t erasure.Trace, pending bool) {
 func (e *env[Tx]) wantGone(id string) {
 	e.Helper()
 	e.traces(erasure.Query{ID: id}, 0)
-	e.refused("Restore of "+id, yekbar.ErrNotDiscarded, func() error { return optional[yekbar.RestoreStore](e).Restore(e.ctx, suite, id, someone) })
+	e.refused("Restore of "+id, yekbar.ErrNotDiscarded, func() error { return optional[storage.RestoreStore](e).Restore(e.ctx, suite, id, someone) })
 	if got, err := e.tryParked(id, "unwanted"); err != nil || got.State != yekbar.StateDead || e.apply(id, e.adds("unwanted")) {
 		e.Errorf("the erased message %q returned %s, want a dead duplicate", id, answer([]yekbar.Claimed{got}, err))
 	}
@@ -223,7 +224,7 @@ func expireDead[Tx any](e *env[Tx]) {
 	e.bury("old", ofKey("other")) // it holds its key, but nothing waits behind it
 	e.later(2 * time.Hour)
 	e.bury("young", ofKey("other"))
-	e.done("Restore", func() error { return optional[yekbar.RestoreStore](e).Restore(e.ctx, suite, "restored", someone) })
+	e.done("Restore", func() error { return optional[storage.RestoreStore](e).Restore(e.ctx, suite, "restored", someone) })
 
 	e.expire(erasure.Expiry{Consumer: "another", Dead: time.Hour}, 0)
 	e.expire(erasure.Expiry{Consumer: suite, Dead: time.Hour}, 1)

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func ignoredChecks[Tx any]() []check[Tx] {
@@ -51,7 +52,7 @@ func replaceIgnored[Tx any](e *env[Tx]) {
 
 func holdOverIgnored[Tx any](e *env[Tx]) {
 	park := func(id string) func() error {
-		return e.holdIf(yekbar.Unclaimed, held(id, yekbar.StateParked, yekbar.ReasonDelayed))
+		return e.holdIf(storage.Unclaimed, held(id, yekbar.StateParked, yekbar.ReasonDelayed))
 	}
 	e.applyWithResult("ignored", ignoredNote)
 	e.applyWithResult("applied", "a handler's result")

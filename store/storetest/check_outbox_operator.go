@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -128,7 +129,7 @@ func outboxByHand[Tx any](e *env[Tx]) {
 		}
 	}
 	e.refused("Retry of a row that does not exist", outbox.ErrNoRow, func() error { return q.Retry(e.ctx, c.Position+1000, someone) })
-	seenDead := yekbar.IfVersion(e.ctx, (&outbox.Row{State: outbox.Dead}).Version())
+	seenDead := storage.IfVersion(e.ctx, (&outbox.Row{State: outbox.Dead}).Version())
 	e.done("Retry", func() error { return q.Retry(seenDead, a.Position, someone) })
 	e.refused("Discard of a dead row that a colleague has retried", yekbar.ErrChanged, func() error { return q.Discard(seenDead, a.Position, someone) })
 	e.wantWaiting("a-1")

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // These checks count in days, so that the time that they take doesn't matter.
@@ -21,7 +21,7 @@ func rateChecks[Tx any]() []check[Tx] {
 // wantTurn asks for a turn. The times are in days.
 func (e *env[Tx]) wantTurn(consumer string, interval, within, want int) {
 	e.Helper()
-	s := optional[yekbar.RateStore](e)
+	s := optional[storage.RateStore](e)
 	e.done("TakeTurn", func() error {
 		wait, taken, err := s.TakeTurn(e.ctx, consumer, time.Duration(interval)*turnDay, time.Duration(within)*turnDay)
 		if err == nil && (int(wait.Round(turnDay)/turnDay) != want || taken != (want <= within)) {
@@ -32,7 +32,7 @@ func (e *env[Tx]) wantTurn(consumer string, interval, within, want int) {
 }
 
 func turnsDiffer[Tx any](e *env[Tx]) {
-	s := optional[yekbar.RateStore](e)
+	s := optional[storage.RateStore](e)
 	var callers sync.WaitGroup
 	var turns sync.Map
 	for range 8 {
@@ -57,9 +57,9 @@ func lateTurn[Tx any](e *env[Tx]) {
 }
 
 func pausedTurns[Tx any](e *env[Tx]) {
-	s := optional[yekbar.RateStore](e)
-	read := func() (yekbar.EffectRate, error) { return s.ReadRate(e.ctx, suite) }
-	if r := get(e, "ReadRate", read); r.Now.IsZero() || r != (yekbar.EffectRate{Now: r.Now}) {
+	s := optional[storage.RateStore](e)
+	read := func() (storage.EffectRate, error) { return s.ReadRate(e.ctx, suite) }
+	if r := get(e, "ReadRate", read); r.Now.IsZero() || r != (storage.EffectRate{Now: r.Now}) {
 		e.Errorf("ReadRate of a new effect returned %+v, want only Now", r)
 	}
 	for _, d := range []time.Duration{turnDay, 5 * turnDay, 2 * turnDay} {

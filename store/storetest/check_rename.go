@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func renamesBack[Tx any](e *env[Tx]) {
@@ -90,7 +91,7 @@ func renamesOpenClaim[Tx any](e *env[Tx]) {
 }
 
 func renamesCall[Tx any](e *env[Tx]) {
-	calls := optional[yekbar.EffectStore](e)
+	calls := optional[storage.EffectStore](e)
 	for _, consumer := range []string{"old", suite} {
 		h := held("m", yekbar.StateParked, yekbar.ReasonPlanned)
 		h.Consumer = consumer

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func schemaChecks[Tx any]() []check[Tx] {
@@ -14,18 +15,18 @@ func schemaChecks[Tx any]() []check[Tx] {
 	}
 }
 
-func (e *env[Tx]) migrator() yekbar.Migrator {
+func (e *env[Tx]) migrator() storage.Migrator {
 	e.Helper()
-	m, ok := yekbar.Find[yekbar.Migrator](e.Store)
+	m, ok := yekbar.Find[storage.Migrator](e.Store)
 	if !ok {
-		e.lacks("yekbar.Migrator")
+		e.lacks("storage.Migrator")
 	}
 	return m
 }
 
 // wantVersion checks SchemaVersion: the tables have the current version, or don't
 // exist. It returns the current version.
-func (e *env[Tx]) wantVersion(m yekbar.Migrator, current bool) (want int) {
+func (e *env[Tx]) wantVersion(m storage.Migrator, current bool) (want int) {
 	e.Helper()
 	have, want, err := m.SchemaVersion(e.ctx)
 	if err != nil {

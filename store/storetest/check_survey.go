@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -24,19 +25,19 @@ func surveyChecks[Tx any]() []check[Tx] {
 }
 
 func tallies[Tx any](e *env[Tx]) {
-	s := optional[yekbar.Surveyor](e)
+	s := optional[storage.Surveyor](e)
 	e.bury("d-1", func(h *yekbar.HeldMessage) { h.Reason = yekbar.ReasonUnknown })
 	e.park("p-1", 2*time.Hour)
 	e.park("p-2", time.Hour)
 	e.bury("d-2")
 	e.bury("d-3")
 	e.bury("d-4", func(h *yekbar.HeldMessage) { h.Consumer = "other" })
-	tally := func(f yekbar.HeldFilter) yekbar.Tally {
+	tally := func(f yekbar.HeldFilter) storage.Tally {
 		e.Helper()
 		f.Consumer = suite
-		return get(e, "Tally", func() (yekbar.Tally, error) { return s.Tally(e.ctx, f, 10) })
+		return get(e, "Tally", func() (storage.Tally, error) { return s.Tally(e.ctx, f, 10) })
 	}
-	for f, want := range map[yekbar.HeldFilter]yekbar.Tally{
+	for f, want := range map[yekbar.HeldFilter]storage.Tally{
 		{State: yekbar.StateDead, Limit: 10}:                                 {Count: 3, Reasons: map[string]int64{yekbar.ReasonUnknown: 1, yekbar.ReasonPermanent: 2}, Oldest: e.one("d-1").At},
 		{State: yekbar.StateDead, Limit: 10, Reason: yekbar.ReasonPermanent}: {Count: 2, Reasons: map[string]int64{yekbar.ReasonPermanent: 2}, Oldest: e.one("d-2").At},
 		{State: yekbar.StateDead, Limit: 10, Reason: yekbar.ReasonCrash}:     {},
@@ -49,7 +50,7 @@ func tallies[Tx any](e *env[Tx]) {
 	if got := tally(yekbar.HeldFilter{State: yekbar.StateDead, Limit: 2}); got.Count != 2 {
 		e.Errorf("Tally of 3 messages with limit 2 has counted %d, want 2", got.Count)
 	}
-	small := get(e, "Tally", func() (yekbar.Tally, error) {
+	small := get(e, "Tally", func() (storage.Tally, error) {
 		return s.Tally(e.ctx, yekbar.HeldFilter{Consumer: suite, State: yekbar.StateDead, Limit: 10}, 1)
 	})
 	if small.Count != 3 || small.Reasons[yekbar.ReasonUnknown] != 1 {
@@ -69,8 +70,8 @@ func tallies[Tx any](e *env[Tx]) {
 	workers.Wait()
 
 	dead := yekbar.HeldFilter{Consumer: suite, State: yekbar.StateDead}
-	for _, f := range []yekbar.HeadFilter{{HeldFilter: dead, NoErrors: true}, {HeldFilter: dead, OnlyCause: true}} {
-		if !slices.EqualFunc(e.heads(f), e.list(dead), func(h *yekbar.Head, w *yekbar.HeldMessage) bool {
+	for _, f := range []storage.HeadFilter{{HeldFilter: dead, NoErrors: true}, {HeldFilter: dead, OnlyCause: true}} {
+		if !slices.EqualFunc(e.heads(f), e.list(dead), func(h *storage.Head, w *yekbar.HeldMessage) bool {
 			return h.MessageID == w.MessageID && h.Reason == w.Reason && h.Position == w.Position &&
 				(f.OnlyCause || h.At.Equal(w.At)) && (f.NoErrors || (len(h.Errors) > 0 && h.Errors[len(h.Errors)-1] == w.Errors[len(w.Errors)-1]))
 		}) {
@@ -85,9 +86,9 @@ func tallies[Tx any](e *env[Tx]) {
 	}
 }
 
-func (e *env[Tx]) heads(f yekbar.HeadFilter) (hs []*yekbar.Head) {
+func (e *env[Tx]) heads(f storage.HeadFilter) (hs []*storage.Head) {
 	e.Helper()
-	for h, err := range optional[yekbar.Surveyor](e).Heads(e.ctx, f) {
+	for h, err := range optional[storage.Surveyor](e).Heads(e.ctx, f) {
 		if err != nil {
 			e.Fatalf("Heads(%+v) returned error %v, want none", f, err)
 		}
@@ -96,7 +97,7 @@ func (e *env[Tx]) heads(f yekbar.HeadFilter) (hs []*yekbar.Head) {
 	return hs
 }
 
-func (e *env[Tx]) wantHeads(what string, got []*yekbar.Head, want ...string) {
+func (e *env[Tx]) wantHeads(what string, got []*storage.Head, want ...string) {
 	e.Helper()
 	var ids []string
 	for _, h := range got {
@@ -108,7 +109,7 @@ func (e *env[Tx]) wantHeads(what string, got []*yekbar.Head, want ...string) {
 }
 
 func listsHeads[Tx any](e *env[Tx]) {
-	optional[yekbar.Surveyor](e)
+	optional[storage.Surveyor](e)
 	for i, errs := range [][]string{
 		nil, {""}, {"first", `ends with a quote and a comma ",`}, {`a","b`, `ends with a backslash \`}, {strings.Repeat("ü", 700), "two\nlines \"ü\" \x00"},
 		{"first", strings.Repeat(`ü"`, 2000)},
@@ -126,12 +127,12 @@ func listsHeads[Tx any](e *env[Tx]) {
 		{Consumer: suite, MessageID: "d-2"}, {Consumer: suite, After: e.one("p-2").Position, Limit: 3},
 	} {
 		for _, brief := range []bool{false, true} {
-			got, whole := e.heads(yekbar.HeadFilter{HeldFilter: f, Brief: brief}), e.list(f)
+			got, whole := e.heads(storage.HeadFilter{HeldFilter: f, Brief: brief}), e.list(f)
 			if len(got) != len(whole) {
 				e.Fatalf("Heads(%+v) returned %d messages, want the %d of Held", f, len(got), len(whole))
 			}
 			for i, h := range got {
-				want := yekbar.Head{HeldMessage: *whole[i], PayloadBytes: len(whole[i].Message.Payload)}
+				want := storage.Head{HeldMessage: *whole[i], PayloadBytes: len(whole[i].Message.Payload)}
 				want.Message = yekbar.Message{Topic: want.Message.Topic, OrderingKey: want.Message.OrderingKey}
 				want.Raw = nil
 				want.Fingerprint = nil
@@ -150,23 +151,23 @@ func listsHeads[Tx any](e *env[Tx]) {
 			}
 		}
 	}
-	e.wantHeads("Heads of an ordering key", e.heads(yekbar.HeadFilter{HeldFilter: yekbar.HeldFilter{Consumer: suite}, OrderingKey: "k\xff"}), "p-1")
+	e.wantHeads("Heads of an ordering key", e.heads(storage.HeadFilter{HeldFilter: yekbar.HeldFilter{Consumer: suite}, OrderingKey: "k\xff"}), "p-1")
 }
 
 func listsCalled[Tx any](e *env[Tx]) {
-	optional[yekbar.Surveyor](e)
+	optional[storage.Surveyor](e)
 	s := e.effects()
 	e.mustPlan("m-1", planned("begun"), planned("waiting"), planned("undone"), planned("answered"))
 	e.beginCall("begun", 0, true)
 	c := e.beginCall("undone", 0, true)
 	get(e, "UndoCalls", func() (bool, error) { return s.UndoCalls(e.ctx, suite, "undone", c) })
 	e.done("EffectDone", func() error { return e.effectOperator().EffectDone(e.ctx, suite, "answered", nil, someone) })
-	f := yekbar.HeadFilter{HeldFilter: yekbar.HeldFilter{Consumer: suite, State: yekbar.StateParked}, Called: true}
+	f := storage.HeadFilter{HeldFilter: yekbar.HeldFilter{Consumer: suite, State: yekbar.StateParked}, Called: true}
 	e.wantHeads("Heads with Called", e.heads(f), "answered", "begun")
 }
 
 func listsDiscarded[Tx any](e *env[Tx]) {
-	s, o, r := optional[yekbar.Surveyor](e), e.operator(), optional[yekbar.RestoreStore](e)
+	s, o, r := optional[storage.Surveyor](e), e.operator(), optional[storage.RestoreStore](e)
 	discard := func(consumer, id string) {
 		e.Helper()
 		e.done("Discard", func() error { return o.Discard(e.ctx, consumer, id, someone) })
@@ -190,9 +191,9 @@ func listsDiscarded[Tx any](e *env[Tx]) {
 	}
 	e.apply("applied", e.adds("n"))
 	e.bury("held again")
-	list := func(limit int) []*yekbar.Head {
+	list := func(limit int) []*storage.Head {
 		e.Helper()
-		return get(e, "Discarded", func() ([]*yekbar.Head, error) { return s.Discarded(e.ctx, suite, limit) })
+		return get(e, "Discarded", func() ([]*storage.Head, error) { return s.Discarded(e.ctx, suite, limit) })
 	}
 	e.wantHeads("Discarded with limit 2", list(2), "twice", "once")
 	all := list(10)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // feature returns the store as the interface T of a declared feature. If the
@@ -85,11 +86,11 @@ func declaredFeatures[Tx any](e *env[Tx]) {
 	wantDeclared(e, f.Positions, "Positions", func(s yekbar.PositionStore) error {
 		return s.SavePositions(e.ctx, suite, map[string]string{"p": "1"})
 	})
-	wantDeclared(e, f.Effects, "Effects", func(s yekbar.EffectStore) error {
+	wantDeclared(e, f.Effects, "Effects", func(s storage.EffectStore) error {
 		_, _, err := s.BeginCall(e.ctx, suite, "m-1", 0)
 		return err
 	})
-	wantDeclared(e, f.Effects, "Effects", func(s yekbar.EffectOperator) error {
+	wantDeclared(e, f.Effects, "Effects", func(s storage.EffectOperator) error {
 		_, err := s.FindCalls(e.ctx, suite, []string{"m-1"})
 		return err
 	})

@@ -15,7 +15,7 @@ var ownStores = map[string][]string{
 	"pgxstore": {"abilities.ShardStore"}, // Vitess has only MySQL
 	"sqlstore": {"yekbar.UndoSession"},   // it queues no statements
 	"memstore": { // it has no database
-		"Features.Durable", "Features.Statements", "yekbar.StatementStore", "yekbar.Migrator",
+		"Features.Durable", "Features.Statements", "yekbar.StatementStore", "storage.Migrator",
 		"yekbar.Checker", "yekbar.StandbyStore", "minutes.RiskStore", "abilities.SQLStore", "abilities.ShardStore", "abilities.PoolStore",
 		"abilities.GlanceStore", "headstart.Store",
 	},

@@ -29,7 +29,7 @@ func TestAnOwnStoreFailsWithoutAnAbility(t *testing.T) {
 	})
 	for check, lost := range map[string][]string{
 		"the store has exactly the features that it declares":         exceptions,
-		"migrations run up and down, repeatedly and at the same time": {"yekbar.Migrator"},
+		"migrations run up and down, repeatedly and at the same time": {"storage.Migrator"},
 	} {
 		v := storetest.Judge(t, fixture(memfixture.New), check, time.Minute)
 		for _, ability := range lost {

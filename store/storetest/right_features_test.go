@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -117,11 +118,11 @@ func (r *right) OutboxQueue() outbox.Queue { return r.mem.Load().OutboxQueue() }
 
 func (r *right) OutboxBell() *outbox.Bell { return r.mem.Load().OutboxBell() }
 
-func (r *right) BeginCall(ctx context.Context, consumer, messageID string, repeat time.Duration) (yekbar.EffectCalls, bool, error) {
+func (r *right) BeginCall(ctx context.Context, consumer, messageID string, repeat time.Duration) (storage.EffectCalls, bool, error) {
 	return r.mem.Load().BeginCall(ctx, consumer, messageID, repeat)
 }
 
-func (r *right) UndoCalls(ctx context.Context, consumer, messageID string, c yekbar.EffectCalls) (bool, error) {
+func (r *right) UndoCalls(ctx context.Context, consumer, messageID string, c storage.EffectCalls) (bool, error) {
 	return r.mem.Load().UndoCalls(ctx, consumer, messageID, c)
 }
 
@@ -129,7 +130,7 @@ func (r *right) SetAnswer(ctx context.Context, consumer, messageID string, answe
 	return r.mem.Load().SetAnswer(ctx, consumer, messageID, answer)
 }
 
-func (r *right) FindCalls(ctx context.Context, consumer string, messageIDs []string) (map[string]yekbar.EffectCalls, error) {
+func (r *right) FindCalls(ctx context.Context, consumer string, messageIDs []string) (map[string]storage.EffectCalls, error) {
 	return r.mem.Load().FindCalls(ctx, consumer, messageIDs)
 }
 

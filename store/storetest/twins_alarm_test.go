@@ -6,16 +6,17 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 const alarmHolds = "effects: during the alarm of a restore, no call begins and no effect is resumed"
 
 var alarmTwins = []twin{
 	{"begins calls during an alarm", []string{alarmHolds}, calls(func(r *right, s *calling) {
-		s.begin = func(ctx context.Context, consumer, messageID string, repeat time.Duration) (yekbar.EffectCalls, bool, error) {
+		s.begin = func(ctx context.Context, consumer, messageID string, repeat time.Duration) (storage.EffectCalls, bool, error) {
 			c, begun, err := r.BeginCall(ctx, consumer, messageID, repeat)
 			if errors.Is(err, yekbar.ErrRestoreAlarm) {
-				return yekbar.EffectCalls{Calls: 1}, true, nil
+				return storage.EffectCalls{Calls: 1}, true, nil
 			}
 			return c, begun, err
 		}

@@ -10,18 +10,19 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // planning is the right store with another effect session. A nil field keeps the
 // right method.
 type planning struct {
 	*right
-	plan func(ctx context.Context, s yekbar.EffectSession, h *yekbar.HeldMessage, wait time.Duration) (yekbar.Claimed, error)
+	plan func(ctx context.Context, s storage.EffectSession, h *yekbar.HeldMessage, wait time.Duration) (yekbar.Claimed, error)
 	end  func(ctx context.Context, consumer, messageID string) error
 }
 
 type planner struct {
-	yekbar.EffectSession
+	storage.EffectSession
 	p planning
 }
 
@@ -30,7 +31,7 @@ func (p planning) Bind(t tx) (yekbar.Session, error) {
 	if err != nil {
 		return nil, err
 	}
-	return planner{s.(yekbar.EffectSession), p}, nil
+	return planner{s.(storage.EffectSession), p}, nil
 }
 
 func (s planner) PlanEffect(ctx context.Context, h *yekbar.HeldMessage, wait time.Duration) (yekbar.Claimed, error) {
@@ -57,13 +58,13 @@ func plans(wrong func(r *right, p *planning)) func(*right, *instance) yekbar.Sto
 }
 
 // apartIn calls fn with a session of another transaction, and commits it.
-func (r *right) apartIn(ctx context.Context, fn func(s yekbar.EffectSession) error) error {
+func (r *right) apartIn(ctx context.Context, fn func(s storage.EffectSession) error) error {
 	return r.apart(ctx, nil, func(_ context.Context, t tx, _ []int) error {
 		s, err := r.Bind(t)
 		if err != nil {
 			return err
 		}
-		return fn(s.(yekbar.EffectSession))
+		return fn(s.(storage.EffectSession))
 	})
 }
 
@@ -71,10 +72,10 @@ func (r *right) apartIn(ctx context.Context, fn func(s yekbar.EffectSession) err
 // right method.
 type calling struct {
 	*right
-	begin   func(ctx context.Context, consumer, messageID string, repeat time.Duration) (yekbar.EffectCalls, bool, error)
-	undo    func(ctx context.Context, consumer, messageID string, c yekbar.EffectCalls) (bool, error)
+	begin   func(ctx context.Context, consumer, messageID string, repeat time.Duration) (storage.EffectCalls, bool, error)
+	undo    func(ctx context.Context, consumer, messageID string, c storage.EffectCalls) (bool, error)
 	answer  func(ctx context.Context, consumer, messageID string, answer []byte) error
-	found   func(ids []string, found map[string]yekbar.EffectCalls)
+	found   func(ids []string, found map[string]storage.EffectCalls)
 	anyway  func(ctx context.Context, consumer, messageID string, payload []byte, by yekbar.Actor) error
 	forget  func(ctx context.Context, consumer, messageID string, by yekbar.Actor) error
 	reg     func(ctx context.Context, reg yekbar.Registration) error
@@ -83,14 +84,14 @@ type calling struct {
 	assumed func(ctx context.Context, consumer string, by yekbar.Actor) (int, error)
 }
 
-func (s calling) BeginCall(ctx context.Context, consumer, messageID string, repeat time.Duration) (yekbar.EffectCalls, bool, error) {
+func (s calling) BeginCall(ctx context.Context, consumer, messageID string, repeat time.Duration) (storage.EffectCalls, bool, error) {
 	if s.begin != nil {
 		return s.begin(ctx, consumer, messageID, repeat)
 	}
 	return s.right.BeginCall(ctx, consumer, messageID, repeat)
 }
 
-func (s calling) UndoCalls(ctx context.Context, consumer, messageID string, c yekbar.EffectCalls) (bool, error) {
+func (s calling) UndoCalls(ctx context.Context, consumer, messageID string, c storage.EffectCalls) (bool, error) {
 	if s.undo != nil {
 		return s.undo(ctx, consumer, messageID, c)
 	}
@@ -104,7 +105,7 @@ func (s calling) SetAnswer(ctx context.Context, consumer, messageID string, answ
 	return s.right.SetAnswer(ctx, consumer, messageID, answer)
 }
 
-func (s calling) FindCalls(ctx context.Context, consumer string, ids []string) (map[string]yekbar.EffectCalls, error) {
+func (s calling) FindCalls(ctx context.Context, consumer string, ids []string) (map[string]storage.EffectCalls, error) {
 	found, err := s.right.FindCalls(ctx, consumer, ids)
 	if s.found != nil {
 		s.found(ids, found)
@@ -190,8 +191,8 @@ const (
 
 var effectTwins = []twin{
 	{"plans effects in a transaction of its own", []string{committed, oneWaits}, plans(func(r *right, p *planning) {
-		p.plan = func(ctx context.Context, _ yekbar.EffectSession, h *yekbar.HeldMessage, wait time.Duration) (got yekbar.Claimed, err error) {
-			err = r.apartIn(ctx, func(s yekbar.EffectSession) error {
+		p.plan = func(ctx context.Context, _ storage.EffectSession, h *yekbar.HeldMessage, wait time.Duration) (got yekbar.Claimed, err error) {
+			err = r.apartIn(ctx, func(s storage.EffectSession) error {
 				got, err = s.PlanEffect(ctx, h, wait)
 				return err
 			})
@@ -199,14 +200,14 @@ var effectTwins = []twin{
 		}
 	})},
 	{"plans effects without their headers", []string{committed}, plans(func(_ *right, p *planning) {
-		p.plan = func(ctx context.Context, s yekbar.EffectSession, h *yekbar.HeldMessage, wait time.Duration) (yekbar.Claimed, error) {
+		p.plan = func(ctx context.Context, s storage.EffectSession, h *yekbar.HeldMessage, wait time.Duration) (yekbar.Claimed, error) {
 			bare := *h
 			bare.Message.Header = nil
 			return s.PlanEffect(ctx, &bare, wait)
 		}
 	})},
 	{"replaces an effect that is planned again", []string{plannedOnce}, plans(func(r *right, p *planning) {
-		p.plan = func(ctx context.Context, s yekbar.EffectSession, h *yekbar.HeldMessage, wait time.Duration) (yekbar.Claimed, error) {
+		p.plan = func(ctx context.Context, s storage.EffectSession, h *yekbar.HeldMessage, wait time.Duration) (yekbar.Claimed, error) {
 			got, err := s.PlanEffect(ctx, h, wait)
 			if err == nil && !got.Fresh {
 				_, _ = r.Hold(canceled(), h) // it fails while this transaction has planned the effect
@@ -215,14 +216,14 @@ var effectTwins = []twin{
 		}
 	})},
 	{"returns the fingerprint of the second plan", []string{plannedOnce}, plans(func(_ *right, p *planning) {
-		p.plan = func(ctx context.Context, s yekbar.EffectSession, h *yekbar.HeldMessage, wait time.Duration) (yekbar.Claimed, error) {
+		p.plan = func(ctx context.Context, s storage.EffectSession, h *yekbar.HeldMessage, wait time.Duration) (yekbar.Claimed, error) {
 			got, err := s.PlanEffect(ctx, h, wait)
 			got.Fingerprint = h.Fingerprint
 			return got, err
 		}
 	})},
 	{"treats an effect that another transaction plans as planned", []string{oneWaits}, plans(func(_ *right, p *planning) {
-		p.plan = func(ctx context.Context, s yekbar.EffectSession, h *yekbar.HeldMessage, wait time.Duration) (yekbar.Claimed, error) {
+		p.plan = func(ctx context.Context, s storage.EffectSession, h *yekbar.HeldMessage, wait time.Duration) (yekbar.Claimed, error) {
 			got, err := s.PlanEffect(ctx, h, wait)
 			if errors.Is(err, yekbar.ErrInFlight) {
 				return yekbar.Claimed{State: yekbar.StateParked}, nil
@@ -231,7 +232,7 @@ var effectTwins = []twin{
 		}
 	})},
 	{"does not order effects", []string{plannedInOrder}, plans(func(_ *right, p *planning) {
-		p.plan = func(ctx context.Context, s yekbar.EffectSession, h *yekbar.HeldMessage, wait time.Duration) (yekbar.Claimed, error) {
+		p.plan = func(ctx context.Context, s storage.EffectSession, h *yekbar.HeldMessage, wait time.Duration) (yekbar.Claimed, error) {
 			free := *h
 			free.Ordered = false
 			return s.PlanEffect(ctx, &free, wait)
@@ -240,7 +241,7 @@ var effectTwins = []twin{
 	{"plans the effects of a transaction at its end, the last one first", []string{plannedInOrder}, plansLater},
 	{"deletes the record of an effect's calls at once", []string{ended}, plans(func(r *right, p *planning) {
 		p.end = func(ctx context.Context, consumer, messageID string) error {
-			return r.apartIn(ctx, func(s yekbar.EffectSession) error { return s.EndEffect(ctx, consumer, messageID) })
+			return r.apartIn(ctx, func(s storage.EffectSession) error { return s.EndEffect(ctx, consumer, messageID) })
 		}
 	})},
 	{"keeps the record of an applied effect's calls", []string{ended}, plans(func(_ *right, p *planning) {
@@ -250,7 +251,7 @@ var effectTwins = []twin{
 	{"looks for an earlier call, and then records one", []string{oneCall}, calls(func(r *right, s *calling) {
 		var looked atomic.Int32
 		second := make(chan struct{}) // closed when two callers have looked
-		s.begin = func(ctx context.Context, consumer, messageID string, repeat time.Duration) (yekbar.EffectCalls, bool, error) {
+		s.begin = func(ctx context.Context, consumer, messageID string, repeat time.Duration) (storage.EffectCalls, bool, error) {
 			found, err := r.FindCalls(ctx, consumer, []string{messageID})
 			if err != nil || len(found) > 0 {
 				return found[messageID], false, err
@@ -263,12 +264,12 @@ var effectTwins = []twin{
 		}
 	})},
 	{"trusts the clock if a call must never be repeated", []string{oneCall}, calls(func(r *right, s *calling) {
-		s.begin = func(ctx context.Context, consumer, messageID string, repeat time.Duration) (yekbar.EffectCalls, bool, error) {
+		s.begin = func(ctx context.Context, consumer, messageID string, repeat time.Duration) (storage.EffectCalls, bool, error) {
 			return r.BeginCall(ctx, consumer, messageID, max(repeat, 1))
 		}
 	})},
 	{"counts the time for repeats from the last call", []string{calledAgain}, calls(func(r *right, s *calling) {
-		s.begin = func(ctx context.Context, consumer, messageID string, repeat time.Duration) (yekbar.EffectCalls, bool, error) {
+		s.begin = func(ctx context.Context, consumer, messageID string, repeat time.Duration) (storage.EffectCalls, bool, error) {
 			found, err := r.FindCalls(ctx, consumer, []string{messageID})
 			if c := found[messageID]; err != nil || c.Now.Sub(c.CalledAt) >= repeat {
 				return c, false, err
@@ -277,17 +278,17 @@ var effectTwins = []twin{
 		}
 	})},
 	{"counts the time for repeats from a call that was undone", []string{calledAgain}, calls(func(r *right, s *calling) {
-		s.undo = func(ctx context.Context, consumer, messageID string, c yekbar.EffectCalls) (bool, error) {
+		s.undo = func(ctx context.Context, consumer, messageID string, c storage.EffectCalls) (bool, error) {
 			return true, nil
 		}
 	})},
 	{"never repeats a call for a very long time", []string{calledAgain}, calls(func(r *right, s *calling) {
-		s.begin = func(ctx context.Context, consumer, messageID string, repeat time.Duration) (yekbar.EffectCalls, bool, error) {
+		s.begin = func(ctx context.Context, consumer, messageID string, repeat time.Duration) (storage.EffectCalls, bool, error) {
 			return r.BeginCall(ctx, consumer, messageID, repeat+time.Second) // it overflows
 		}
 	})},
 	{"undoes calls that it was not asked to undo", []string{undone}, calls(func(r *right, s *calling) {
-		s.undo = func(ctx context.Context, consumer, messageID string, _ yekbar.EffectCalls) (bool, error) {
+		s.undo = func(ctx context.Context, consumer, messageID string, _ storage.EffectCalls) (bool, error) {
 			return r.undoAll(ctx, consumer, messageID)
 		}
 	})},
@@ -305,7 +306,7 @@ var effectTwins = []twin{
 		}
 	})},
 	{"begins the call of an effect that is just being applied", []string{"effects: a call begins only while the message is parked"}, calls(func(r *right, s *calling) {
-		s.begin = func(_ context.Context, consumer, messageID string, repeat time.Duration) (yekbar.EffectCalls, bool, error) {
+		s.begin = func(_ context.Context, consumer, messageID string, repeat time.Duration) (storage.EffectCalls, bool, error) {
 			c, begun, err := r.BeginCall(canceled(), consumer, messageID, repeat)
 			if errors.Is(err, context.Canceled) { // it would have waited
 				return c, true, nil
@@ -314,7 +315,7 @@ var effectTwins = []twin{
 		}
 	})},
 	{"returns a record for each ID", []string{"effects: FindCalls returns only the effects that have a record"}, calls(func(_ *right, s *calling) {
-		s.found = func(ids []string, found map[string]yekbar.EffectCalls) {
+		s.found = func(ids []string, found map[string]storage.EffectCalls) {
 			for _, id := range ids {
 				found[id] = found[id] //nolint:staticcheck // it adds the missing ones
 			}
@@ -372,7 +373,7 @@ var effectTwins = []twin{
 func plansLater(r *right, _ *instance) yekbar.Store[tx] {
 	var mu sync.Mutex
 	var collected []*yekbar.HeldMessage
-	p := planning{right: r, plan: func(_ context.Context, _ yekbar.EffectSession, h *yekbar.HeldMessage, _ time.Duration) (yekbar.Claimed, error) {
+	p := planning{right: r, plan: func(_ context.Context, _ storage.EffectSession, h *yekbar.HeldMessage, _ time.Duration) (yekbar.Claimed, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		collected = append(collected, h)
@@ -390,7 +391,7 @@ func plansLater(r *right, _ *instance) yekbar.Store[tx] {
 			mu.Lock()
 			defer mu.Unlock()
 			for _, h := range slices.Backward(collected) {
-				_, planErr := s.(yekbar.EffectSession).PlanEffect(ctx, h, 0)
+				_, planErr := s.(storage.EffectSession).PlanEffect(ctx, h, 0)
 				err = errors.Join(err, planErr)
 			}
 			collected = nil

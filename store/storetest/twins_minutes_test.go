@@ -5,13 +5,14 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func (r *right) MinuteClock(ctx context.Context) (time.Time, error) {
 	return r.mem.Load().MinuteClock(ctx)
 }
 
-func (r *right) SaveMinutes(ctx context.Context, rows []yekbar.WorkerMinute) error {
+func (r *right) SaveMinutes(ctx context.Context, rows []storage.WorkerMinute) error {
 	return r.mem.Load().SaveMinutes(ctx, rows)
 }
 
@@ -19,15 +20,15 @@ func (r *right) PruneMinutes(ctx context.Context, before time.Time) (bool, error
 	return r.mem.Load().PruneMinutes(ctx, before)
 }
 
-func (r *right) Minutes(ctx context.Context, width time.Duration, from time.Time) ([]yekbar.WorkerMinute, error) {
+func (r *right) Minutes(ctx context.Context, width time.Duration, from time.Time) ([]storage.WorkerMinute, error) {
 	return r.mem.Load().Minutes(ctx, width, from)
 }
 
-func (r *right) LastMinutes(ctx context.Context, width time.Duration, from time.Time) ([]yekbar.WorkerMinute, error) {
+func (r *right) LastMinutes(ctx context.Context, width time.Duration, from time.Time) ([]storage.WorkerMinute, error) {
 	return r.mem.Load().LastMinutes(ctx, width, from)
 }
 
-func (r *right) SumMinutes(ctx context.Context, width time.Duration, from time.Time) ([]yekbar.WorkerMinute, error) {
+func (r *right) SumMinutes(ctx context.Context, width time.Duration, from time.Time) ([]storage.WorkerMinute, error) {
 	return r.mem.Load().SumMinutes(ctx, width, from)
 }
 
@@ -37,14 +38,14 @@ type (
 	prunesMore    struct{ *right }
 )
 
-func (s lastWriteWins) SaveMinutes(ctx context.Context, rows []yekbar.WorkerMinute) error {
+func (s lastWriteWins) SaveMinutes(ctx context.Context, rows []storage.WorkerMinute) error {
 	if _, err := s.PruneMinutes(ctx, rows[0].Minute.Add(time.Minute)); err != nil {
 		return err
 	}
 	return s.right.SaveMinutes(ctx, rows)
 }
 
-func (s sumsNothing) SumMinutes(ctx context.Context, width time.Duration, from time.Time) ([]yekbar.WorkerMinute, error) {
+func (s sumsNothing) SumMinutes(ctx context.Context, width time.Duration, from time.Time) ([]storage.WorkerMinute, error) {
 	return s.Minutes(ctx, width, from)
 }
 

@@ -6,9 +6,10 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-func (r *right) ReadRate(ctx context.Context, consumer string) (yekbar.EffectRate, error) {
+func (r *right) ReadRate(ctx context.Context, consumer string) (storage.EffectRate, error) {
 	return r.mem.Load().ReadRate(ctx, consumer)
 }
 

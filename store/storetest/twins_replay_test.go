@@ -8,9 +8,10 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-func (r *right) ReplayMany(ctx context.Context, b yekbar.BulkReplay, by yekbar.Actor) ([]string, error) {
+func (r *right) ReplayMany(ctx context.Context, b storage.BulkReplay, by yekbar.Actor) ([]string, error) {
 	return r.mem.Load().ReplayMany(ctx, b, by)
 }
 
@@ -22,19 +23,19 @@ func (r *right) StopReplay(ctx context.Context, batch string, ids []string, by y
 	return r.mem.Load().StopReplay(ctx, batch, ids, by)
 }
 
-func (r *right) Replays(ctx context.Context, f yekbar.ReplayFilter) ([]yekbar.ReplayProgress, error) {
+func (r *right) Replays(ctx context.Context, f storage.ReplayFilter) ([]storage.ReplayProgress, error) {
 	return r.mem.Load().Replays(ctx, f)
 }
 
 // replaying is the right store with changes to its bulk replay. Each field may be nil.
 type replaying struct {
 	*right
-	replay   func(ctx context.Context, b *yekbar.BulkReplay)
+	replay   func(ctx context.Context, b *storage.BulkReplay)
 	alsoStop func(h *yekbar.HeldMessage) bool // chooses more parked messages for StopReplay
-	progress func(*yekbar.ReplayProgress)
+	progress func(*storage.ReplayProgress)
 }
 
-func (s replaying) ReplayMany(ctx context.Context, b yekbar.BulkReplay, by yekbar.Actor) ([]string, error) {
+func (s replaying) ReplayMany(ctx context.Context, b storage.BulkReplay, by yekbar.Actor) ([]string, error) {
 	if s.replay != nil {
 		s.replay(ctx, &b)
 	}
@@ -55,7 +56,7 @@ func (s replaying) StopReplay(ctx context.Context, batch string, ids []string, b
 	return stopped, err
 }
 
-func (s replaying) Replays(ctx context.Context, f yekbar.ReplayFilter) ([]yekbar.ReplayProgress, error) {
+func (s replaying) Replays(ctx context.Context, f storage.ReplayFilter) ([]storage.ReplayProgress, error) {
 	all, err := s.right.Replays(ctx, f)
 	for i := 0; s.progress != nil && i < len(all); i++ {
 		s.progress(&all[i])
@@ -80,7 +81,7 @@ var replayTwins = []twin{
 		}},
 	{"replays whatever is dead now", []string{"replays: only messages that are dead as they were read are replayed"},
 		func(r *right, _ *instance) yekbar.Store[tx] {
-			return replaying{right: r, replay: func(ctx context.Context, b *yekbar.BulkReplay) {
+			return replaying{right: r, replay: func(ctx context.Context, b *storage.BulkReplay) {
 				for h, err := range r.Held(ctx, yekbar.HeldFilter{}) {
 					if err == nil && b.Messages[h.MessageID] != "" {
 						b.Messages[h.MessageID] = h.HoldVersion()
@@ -91,11 +92,11 @@ var replayTwins = []twin{
 	{"begins a new batch with each call", []string{"replays: a batch that is sent again changes nothing more"},
 		func(r *right, _ *instance) yekbar.Store[tx] {
 			var calls atomic.Int64
-			return replaying{right: r, replay: func(_ context.Context, b *yekbar.BulkReplay) { b.Batch += fmt.Sprint(calls.Add(1)) }}
+			return replaying{right: r, replay: func(_ context.Context, b *storage.BulkReplay) { b.Batch += fmt.Sprint(calls.Add(1)) }}
 		}},
 	{"replays at twice the pace", []string{"replays: the pace spreads all parts, oldest first"},
 		func(r *right, _ *instance) yekbar.Store[tx] {
-			return replaying{right: r, replay: func(_ context.Context, b *yekbar.BulkReplay) { b.Every = min(b.Every, 30*time.Minute) }}
+			return replaying{right: r, replay: func(_ context.Context, b *storage.BulkReplay) { b.Every = min(b.Every, 30*time.Minute) }}
 		}},
 	{"stops every message that has not failed again", []string{"replays: a stop makes only untried messages dead again", "replays: a stop leaves out messages that workers still handle"},
 		func(r *right, _ *instance) yekbar.Store[tx] {
@@ -103,7 +104,7 @@ var replayTwins = []twin{
 		}},
 	{"counts a message as applied that a later batch has applied", []string{"replays: the progress counts only what came of this batch"},
 		func(r *right, _ *instance) yekbar.Store[tx] {
-			return replaying{right: r, progress: func(p *yekbar.ReplayProgress) {
+			return replaying{right: r, progress: func(p *storage.ReplayProgress) {
 				if p.Died > 1 {
 					p.Applied, p.Died = p.Applied+1, p.Died-1
 				}

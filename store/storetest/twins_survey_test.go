@@ -6,13 +6,14 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
 // surveying is the right store with a Surveyor that makes one mistake.
 type surveying struct {
 	*right
-	yekbar.Surveyor
+	storage.Surveyor
 	mistake string
 }
 
@@ -32,7 +33,7 @@ var surveyTwins = []twin{
 	surveyTwin("lists the outbox's payloads", "survey: the outbox is counted up to a limit, and listed without content"),
 }
 
-func (s surveying) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (yekbar.Tally, error) {
+func (s surveying) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (storage.Tally, error) {
 	if s.mistake == "counts all" {
 		f.Limit = 1000
 	}
@@ -42,9 +43,9 @@ func (s surveying) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (
 	return s.Surveyor.Tally(ctx, f, sample)
 }
 
-func (s surveying) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[*yekbar.Head, error] {
+func (s surveying) Heads(ctx context.Context, f storage.HeadFilter) iter.Seq2[*storage.Head, error] {
 	f.Called = f.Called && s.mistake != "takes each effect for called"
-	return func(yield func(*yekbar.Head, error) bool) {
+	return func(yield func(*storage.Head, error) bool) {
 		for h, err := range s.Surveyor.Heads(ctx, f) {
 			switch {
 			case err != nil:
@@ -60,10 +61,10 @@ func (s surveying) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[*ye
 	}
 }
 
-func (s surveying) Discarded(ctx context.Context, consumer string, limit int) ([]*yekbar.Head, error) {
+func (s surveying) Discarded(ctx context.Context, consumer string, limit int) ([]*storage.Head, error) {
 	hs, err := s.Surveyor.Discarded(ctx, consumer, limit)
 	if s.mistake == "lists restored messages as discarded" && len(hs) < limit {
-		hs = slices.Insert(hs, 2, &yekbar.Head{HeldMessage: yekbar.HeldMessage{MessageID: "restored"}})
+		hs = slices.Insert(hs, 2, &storage.Head{HeldMessage: yekbar.HeldMessage{MessageID: "restored"}})
 	}
 	return hs, err
 }

@@ -5,9 +5,10 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-func anyVersion(ctx context.Context) context.Context { return yekbar.IfVersion(ctx, "") }
+func anyVersion(ctx context.Context) context.Context { return storage.IfVersion(ctx, "") }
 
 var versionTwins = []twin{
 	{"holds a message over any version", []string{"Hold with Unclaimed stores only a message that has no claim", "Hold with a version replaces only that version",
@@ -27,7 +28,7 @@ var versionTwins = []twin{
 		}},
 	{"begins the call of any version", []string{"effects: a call begins only for the version that was read"},
 		func(r *right, _ *instance) yekbar.Store[tx] {
-			return calling{right: r, begin: func(ctx context.Context, consumer, id string, repeat time.Duration) (yekbar.EffectCalls, bool, error) {
+			return calling{right: r, begin: func(ctx context.Context, consumer, id string, repeat time.Duration) (storage.EffectCalls, bool, error) {
 				return r.BeginCall(anyVersion(ctx), consumer, id, repeat)
 			}}
 		}},

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
@@ -123,7 +123,7 @@ type killableStore struct {
 	killed *atomic.Bool
 }
 
-func (k killableStore) SaveMinutes(ctx context.Context, rows []yekbar.WorkerMinute) error {
+func (k killableStore) SaveMinutes(ctx context.Context, rows []storage.WorkerMinute) error {
 	if k.killed.Load() {
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // People pause and resume the effect before an alarm, after it, and during the recovery. Whatever
@@ -66,7 +67,7 @@ func (s store) recordAlarm(ctx context.Context, e yekbar.AuditEntry) error {
 }
 
 // beginCallChecked is BeginCall, which must begin no call during an alarm.
-func (s store) beginCallChecked(ctx context.Context, consumer, id string, repeat time.Duration) (yekbar.EffectCalls, bool, error) {
+func (s store) beginCallChecked(ctx context.Context, consumer, id string, repeat time.Duration) (storage.EffectCalls, bool, error) {
 	var alarmedBefore bool
 	s.p.locked(func() { alarmedBefore = s.p.alarmed })
 

@@ -18,6 +18,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/records/prune"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -26,20 +27,20 @@ import (
 // A Store has all abilities that the simulation uses.
 type Store interface {
 	yekbar.HoldingStore
-	yekbar.HeldCounter
+	storage.HeldCounter
 	yekbar.AttemptStore
 	yekbar.EntityStore
 	yekbar.OperatorStore
-	yekbar.RepeatStore
-	yekbar.ReplayStore
-	yekbar.RestoreStore
+	storage.RepeatStore
+	storage.ReplayStore
+	storage.RestoreStore
 	yekbar.RetentionStore
 	yekbar.RegistryStore
 	yekbar.PositionStore
-	yekbar.MinuteStore
-	yekbar.EffectStore
-	yekbar.EffectOperator
-	yekbar.RateStore
+	storage.MinuteStore
+	storage.EffectStore
+	storage.EffectOperator
+	storage.RateStore
 	outbox.Backend
 	trail.Store
 	abilities.RenewalStore
@@ -461,14 +462,14 @@ func (s store) Entities(ctx context.Context, consumer, name string, limit int) (
 	})
 }
 
-func (s store) Minutes(ctx context.Context, width time.Duration, from time.Time) ([]yekbar.WorkerMinute, error) {
-	return call(ctx, s.p, reads, "list-minutes", func(ctx context.Context) ([]yekbar.WorkerMinute, error) {
+func (s store) Minutes(ctx context.Context, width time.Duration, from time.Time) ([]storage.WorkerMinute, error) {
+	return call(ctx, s.p, reads, "list-minutes", func(ctx context.Context) ([]storage.WorkerMinute, error) {
 		return s.Database.Minutes(ctx, width, from)
 	})
 }
 
-func (s store) SumMinutes(ctx context.Context, width time.Duration, from time.Time) ([]yekbar.WorkerMinute, error) {
-	return call(ctx, s.p, reads, "sum-minutes", func(ctx context.Context) ([]yekbar.WorkerMinute, error) {
+func (s store) SumMinutes(ctx context.Context, width time.Duration, from time.Time) ([]storage.WorkerMinute, error) {
+	return call(ctx, s.p, reads, "sum-minutes", func(ctx context.Context) ([]storage.WorkerMinute, error) {
 		return s.Database.SumMinutes(ctx, width, from)
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/parts/callerror"
 	"github.com/yekbar-go/yekbar/internal/run/mark"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // calls is the record of an effect's calls.
@@ -61,26 +62,26 @@ func (s store) Bind(tx any) (yekbar.Session, error) {
 	if err != nil || !afterCall || s.p.slot%2 == 1 {
 		return session, err
 	}
-	return clearingSession{session.(yekbar.EffectSession), s.Store}, nil
+	return clearingSession{session.(storage.EffectSession), s.Store}, nil
 }
 
 // A clearingSession takes the process's store for the session's own.
 type clearingSession struct {
-	yekbar.EffectSession
+	storage.EffectSession
 	own yekbar.AttemptStore
 }
 
 func (s clearingSession) ClearAttempts(ctx context.Context, _ yekbar.AttemptStore, consumer, id string) (bool, error) {
-	return s.EffectSession.(yekbar.AttemptSession).ClearAttempts(ctx, s.own, consumer, id)
+	return s.EffectSession.(storage.AttemptSession).ClearAttempts(ctx, s.own, consumer, id)
 }
 
-func (s store) BeginCall(ctx context.Context, consumer, id string, repeat time.Duration) (yekbar.EffectCalls, bool, error) {
-	return call2(ctx, s.p, writes, "record-call "+id, func(ctx context.Context) (yekbar.EffectCalls, bool, error) {
+func (s store) BeginCall(ctx context.Context, consumer, id string, repeat time.Duration) (storage.EffectCalls, bool, error) {
+	return call2(ctx, s.p, writes, "record-call "+id, func(ctx context.Context) (storage.EffectCalls, bool, error) {
 		return s.beginCallChecked(ctx, consumer, id, repeat)
 	})
 }
 
-func (s store) UndoCalls(ctx context.Context, consumer, id string, calls yekbar.EffectCalls) (bool, error) {
+func (s store) UndoCalls(ctx context.Context, consumer, id string, calls storage.EffectCalls) (bool, error) {
 	return call(ctx, s.p, writes, "undo-calls "+id, func(ctx context.Context) (bool, error) { return s.Database.UndoCalls(ctx, consumer, id, calls) })
 }
 
@@ -88,8 +89,8 @@ func (s store) SetAnswer(ctx context.Context, consumer, id string, answer []byte
 	return do(ctx, s.p, writes, "record-answer "+id, func(ctx context.Context) error { return s.Database.SetAnswer(ctx, consumer, id, answer) })
 }
 
-func (s store) FindCalls(ctx context.Context, consumer string, ids []string) (map[string]yekbar.EffectCalls, error) {
-	return call(ctx, s.p, reads, "read-calls", func(ctx context.Context) (map[string]yekbar.EffectCalls, error) {
+func (s store) FindCalls(ctx context.Context, consumer string, ids []string) (map[string]storage.EffectCalls, error) {
+	return call(ctx, s.p, reads, "read-calls", func(ctx context.Context) (map[string]storage.EffectCalls, error) {
 		return s.Database.FindCalls(ctx, consumer, ids)
 	})
 }

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // A figureWriter is the owner of rows of worker_minutes.
@@ -20,7 +20,7 @@ func (s store) MinuteClock(ctx context.Context) (time.Time, error) {
 	return call(ctx, s.p, reads, "read-clock", s.Database.MinuteClock)
 }
 
-func (s store) SaveMinutes(ctx context.Context, rows []yekbar.WorkerMinute) error {
+func (s store) SaveMinutes(ctx context.Context, rows []storage.WorkerMinute) error {
 	last := rows[len(rows)-1]
 	s.p.locked(func() {
 		if f := (figureWriter{s, rows[0].Worker, rows[0].Consumer}); !slices.Contains(s.p.figureWriters, f) {
@@ -37,8 +37,8 @@ func (s store) SaveMinutes(ctx context.Context, rows []yekbar.WorkerMinute) erro
 	})
 }
 
-func (s store) LastMinutes(ctx context.Context, width time.Duration, from time.Time) ([]yekbar.WorkerMinute, error) {
-	return call(ctx, s.p, reads, "read-minutes", func(ctx context.Context) ([]yekbar.WorkerMinute, error) {
+func (s store) LastMinutes(ctx context.Context, width time.Duration, from time.Time) ([]storage.WorkerMinute, error) {
+	return call(ctx, s.p, reads, "read-minutes", func(ctx context.Context) ([]storage.WorkerMinute, error) {
 		return s.Database.LastMinutes(ctx, width, from)
 	})
 }

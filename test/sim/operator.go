@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -46,7 +47,7 @@ func (w *world) operate() {
 		if restored {
 			return
 		}
-		ctx, cancel := context.WithTimeout(yekbar.IfVersion(background, c.version), time.Second)
+		ctx, cancel := context.WithTimeout(storage.IfVersion(background, c.version), time.Second)
 		err := c.do(ctx)
 		cancel()
 		if err == nil && c.it != nil {
@@ -97,7 +98,7 @@ func (w *world) lookAtHeld(db *Database) (changes []change) {
 				return db.ReplayAnyway(ctx, consumer, id, []byte(it.name+"+"), person)
 			}
 		case !yekbar.MayRepeat(h.Reason) && w.random.IntN(2) == 0:
-			r := yekbar.BulkReplay{Batch: batch + consumer, Consumer: consumer, Messages: map[string]yekbar.Version{id: h.HoldVersion()}, End: math.MaxInt64, Every: 2 * time.Second}
+			r := storage.BulkReplay{Batch: batch + consumer, Consumer: consumer, Messages: map[string]yekbar.Version{id: h.HoldVersion()}, End: math.MaxInt64, Every: 2 * time.Second}
 			c.action, c.do = "replay", func(ctx context.Context) error { return changedOne(db.ReplayMany(ctx, r, person)) }
 			if !w.calm() && w.random.IntN(2) == 0 {
 				stops = append(stops, change{action: "stop", it: it, heldAs: h.Reason, do: func(ctx context.Context) error {

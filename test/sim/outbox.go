@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -65,7 +66,7 @@ func (p *process) relayAtEase() bool {
 }
 
 // checkRelayHealth checks that a relay's problems end with their cause. It needs the lock.
-func (p *process) checkRelayHealth(row yekbar.WorkerMinute) {
+func (p *process) checkRelayHealth(row storage.WorkerMinute) {
 	// A slow try to open the publisher can last for 30 s, whatever the Lease is.
 	atEase := p.relayAtEase() && time.Since(p.troubledAt) > 35*time.Second
 

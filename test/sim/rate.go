@@ -6,12 +6,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-func (s store) ReadRate(ctx context.Context, consumer string) (yekbar.EffectRate, error) {
-	return call(ctx, s.p, reads, "read-rate", func(ctx context.Context) (yekbar.EffectRate, error) { return s.Database.ReadRate(ctx, consumer) })
+func (s store) ReadRate(ctx context.Context, consumer string) (storage.EffectRate, error) {
+	return call(ctx, s.p, reads, "read-rate", func(ctx context.Context) (storage.EffectRate, error) { return s.Database.ReadRate(ctx, consumer) })
 }
 
 func (s store) TakeTurn(ctx context.Context, consumer string, interval, within time.Duration) (time.Duration, bool, error) {

@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // heardFor is how long a worker's row of minutes shows that it runs.
@@ -130,7 +131,7 @@ func (w *world) isShadow(h *yekbar.HeldMessage) bool {
 }
 
 // noteHeard notes a stored row of minutes.
-func (p *process) noteHeard(of role, row yekbar.WorkerMinute) {
+func (p *process) noteHeard(of role, row storage.WorkerMinute) {
 	if !p.isHeard(of) {
 		p.heardSince[of] = time.Now()
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // A logReader checks the warnings and errors that a process logs.
@@ -65,7 +65,7 @@ func (p *process) checkLogged(line string, due bool) {
 
 // checkWarnings checks the warnings in a row of minutes. A worker that writes one has passed
 // its checks, so it must also have logged the changes that it has stored.
-func (p *process) checkWarnings(row yekbar.WorkerMinute) {
+func (p *process) checkWarnings(row storage.WorkerMinute) {
 	for _, field := range p.owed[row.Consumer] {
 		if !slices.Contains(p.logged, field) {
 			p.violate("no warning", "%s has not logged the change of %s", p.name, field)

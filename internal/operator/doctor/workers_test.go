@@ -5,18 +5,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 func TestUnhealthyWorkersAreReported(t *testing.T) {
 	store, now := memstore.New(), time.Now()
-	row := func(consumer, id, state string, age time.Duration, problems ...string) yekbar.WorkerMinute {
+	row := func(consumer, id, state string, age time.Duration, problems ...string) storage.WorkerMinute {
 		seen := now.Add(-age)
-		return yekbar.WorkerMinute{Width: minutes.Wide, Minute: seen.Truncate(minutes.Wide), SeenAt: seen, Consumer: consumer, Worker: id, Host: "h", State: state, Problems: problems}
+		return storage.WorkerMinute{Width: minutes.Wide, Minute: seen.Truncate(minutes.Wide), SeenAt: seen, Consumer: consumer, Worker: id, Host: "h", State: state, Problems: problems}
 	}
-	if err := store.SaveMinutes(t.Context(), []yekbar.WorkerMinute{
+	if err := store.SaveMinutes(t.Context(), []storage.WorkerMinute{
 		row("bills", "w1", minutes.Running, 0),
 		row("bills", "w2", minutes.Unhealthy, 5*time.Minute, "it was killed since"),
 		row("stock", "w3", minutes.Running, 0),

@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
@@ -293,7 +294,7 @@ func timeline(history []yekbar.AuditEntry, present []Event) (events []Event) {
 	}
 
 	for _, e := range history {
-		if e.HeldAs != "" && yekbar.StateOf(e.HeldAs) == yekbar.StateDead {
+		if e.HeldAs != "" && storage.StateOf(e.HeldAs) == yekbar.StateDead {
 			addFailures(failures(e.Errors, Event{At: e.HeldAt, Kind: "died", Reason: e.HeldAs, Attempts: e.Attempts}))
 		} else if len(e.Errors) > 0 {
 			addFailures(failures(e.Errors, Event{At: e.HeldAt, Kind: "failed", Attempts: e.Attempts}))

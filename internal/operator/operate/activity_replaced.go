@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // A killed worker leaves no last word, and its silence counts only after a minute. A service
@@ -19,8 +19,8 @@ const overdueAfter = minutes.Every + 5*time.Second
 
 // replaced reports whether a worker has most likely ended: another one has started since its last
 // row, and it has missed a write or its process is gone. peers has the last row of each worker.
-func replaced(now time.Time, last yekbar.WorkerMinute, peers []yekbar.WorkerMinute) bool {
-	hasSuccessor := slices.ContainsFunc(peers, func(p yekbar.WorkerMinute) bool { return p.StartedAt.After(last.SeenAt) })
+func replaced(now time.Time, last storage.WorkerMinute, peers []storage.WorkerMinute) bool {
+	hasSuccessor := slices.ContainsFunc(peers, func(p storage.WorkerMinute) bool { return p.StartedAt.After(last.SeenAt) })
 	if !hasSuccessor {
 		return false
 	}
@@ -29,7 +29,7 @@ func replaced(now time.Time, last yekbar.WorkerMinute, peers []yekbar.WorkerMinu
 }
 
 // processIsGone reports whether a row was written on this machine, by a process that has ended.
-func processIsGone(row yekbar.WorkerMinute) bool {
+func processIsGone(row storage.WorkerMinute) bool {
 	id := minutes.SetupOf(row).Process
 	if host, err := os.Hostname(); err != nil || host != row.Host || id <= 0 {
 		return false

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // Each of twenty workers lives for three seconds, and applies one message.
@@ -27,10 +27,10 @@ func TestKilledWorkersAreNotCounted(t *testing.T) {
 		"their processes are still there": {here, os.Getpid(), 7},
 	} {
 		began := time.Now().Truncate(time.Hour)
-		var rows []yekbar.WorkerMinute
+		var rows []storage.WorkerMinute
 		for i := range 20 {
 			start := began.Add(time.Duration(i) * 3 * time.Second)
-			rows = append(rows, yekbar.WorkerMinute{
+			rows = append(rows, storage.WorkerMinute{
 				Consumer: "inventory", Worker: strconv.Itoa(i), Host: c.host, Setup: fmt.Sprintf(`{"process": %d}`, c.process),
 				State: minutes.Running, Minute: began, StartedAt: start, SeenAt: start.Add(time.Second), Applied: 1,
 			})

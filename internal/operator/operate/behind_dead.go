@@ -5,6 +5,7 @@ import (
 	"iter"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -56,7 +57,7 @@ func (o *Operator) countBehindDead(ctx context.Context, c *Consumer, limit int) 
 	eachOrdered := func(state yekbar.State, share keyShare, take func(key uint64, position int64)) error {
 		filter := yekbar.HeldFilter{Consumer: c.Name, State: state, Limit: limit}
 		read := 0
-		for h, err := range o.survey.Heads(ctx, yekbar.HeadFilter{HeldFilter: filter, NoErrors: true}) {
+		for h, err := range o.survey.Heads(ctx, storage.HeadFilter{HeldFilter: filter, NoErrors: true}) {
 			if err != nil {
 				return err
 			}

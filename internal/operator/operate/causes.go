@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/errortext"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // These limit the causes that are kept in memory, and the bytes of their texts. Errors with random
@@ -57,8 +58,8 @@ func (o *Operator) Causes(ctx context.Context, consumer string) (Causes, error) 
 	all := Causes{Causes: []*Cause{}}
 	known := map[causeKey]*Cause{}
 	for _, c := range consumers {
-		dead := yekbar.HeadFilter{HeldFilter: yekbar.HeldFilter{Consumer: c.Name, State: yekbar.StateDead}, OnlyCause: true}
-		if err := o.eachFailure(ctx, dead, func(h *yekbar.Head) { all.count(h, known) }); err != nil {
+		dead := storage.HeadFilter{HeldFilter: yekbar.HeldFilter{Consumer: c.Name, State: yekbar.StateDead}, OnlyCause: true}
+		if err := o.eachFailure(ctx, dead, func(h *storage.Head) { all.count(h, known) }); err != nil {
 			return Causes{}, err
 		}
 	}
@@ -80,7 +81,7 @@ func (o *Operator) Causes(ctx context.Context, consumer string) (Causes, error) 
 
 // count adds a dead message to its cause. known is an index of all.Causes. The messages must come
 // newest first, because the first message of a cause becomes its example.
-func (all *Causes) count(h *yekbar.Head, known map[causeKey]*Cause) {
+func (all *Causes) count(h *storage.Head, known map[causeKey]*Cause) {
 	text := lastError(&h.HeldMessage)
 	key := causeKey{h.Consumer, h.Reason, errortext.Pattern(text)}
 	if cause := known[key]; cause != nil {

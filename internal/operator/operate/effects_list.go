@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/lists"
 	"github.com/yekbar-go/yekbar/internal/records/errortext"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
@@ -66,7 +67,7 @@ type effectSearch struct {
 	states []EffectState
 	held   yekbar.State
 	reason string // "": any
-	called bool   // see yekbar.HeadFilter
+	called bool   // see storage.HeadFilter
 }
 
 // searches returns the searches for the states of the filter. With one search for all
@@ -158,7 +159,7 @@ func (o *Operator) Effects(ctx context.Context, f EffectFilter) (list EffectList
 // searchEffects adds what a search finds among the messages of one effect to a list.
 func (o *Operator) searchEffects(ctx context.Context, effect string, search effectSearch, list *EffectList) error {
 	f := list.Filter
-	heads := yekbar.HeadFilter{
+	heads := storage.HeadFilter{
 		HeldFilter: yekbar.HeldFilter{Consumer: effect, State: search.held, Reason: search.reason, After: f.After},
 		Called:     search.called,
 		Brief:      f.Bounded,

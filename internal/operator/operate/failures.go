@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/errortext"
 	"github.com/yekbar-go/yekbar/internal/records/headstart"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // Discarded stands for the messages that were discarded and can still be restored.
@@ -66,9 +67,9 @@ func (o *Operator) Failures(ctx context.Context, state yekbar.State, consumer st
 	var groups grouping
 	for _, c := range consumers {
 		// One message beyond the limit shows that the consumer has more.
-		newest := yekbar.HeadFilter{HeldFilter: yekbar.HeldFilter{Consumer: c.Name, State: state, Limit: limit + 1}, Brief: true}
+		newest := storage.HeadFilter{HeldFilter: yekbar.HeldFilter{Consumer: c.Name, State: state, Limit: limit + 1}, Brief: true}
 		kept, bytes, isCut := 0, 0, false
-		err := o.eachFailure(ctx, newest, func(h *yekbar.Head) {
+		err := o.eachFailure(ctx, newest, func(h *storage.Head) {
 			if kept == limit || bytes > mostFailureBytes {
 				isCut = true
 				return
@@ -102,7 +103,7 @@ func (o *Operator) Failures(ctx context.Context, state yekbar.State, consumer st
 	return f, err
 }
 
-func newFailure(h *yekbar.Head, state yekbar.State) Failure {
+func newFailure(h *storage.Head, state yekbar.State) Failure {
 	m := Failure{
 		MessageID:   h.MessageID,
 		OrderingKey: h.Message.OrderingKey,
@@ -119,7 +120,7 @@ func newFailure(h *yekbar.Head, state yekbar.State) Failure {
 
 // eachFailure calls take for the messages of a filter, whose state may be Discarded. take may run
 // in another goroutine, but one call at a time, and only until eachFailure returns.
-func (o *Operator) eachFailure(ctx context.Context, f yekbar.HeadFilter, take func(*yekbar.Head)) error {
+func (o *Operator) eachFailure(ctx context.Context, f storage.HeadFilter, take func(*storage.Head)) error {
 	if f.State == Discarded {
 		all, err := o.survey.Discarded(ctx, f.Consumer, f.Limit)
 		for _, h := range all {
@@ -129,7 +130,7 @@ func (o *Operator) eachFailure(ctx context.Context, f yekbar.HeadFilter, take fu
 	}
 
 	// take gets a goroutine, so that the database can read the next page meanwhile.
-	heads := make(chan *yekbar.Head, readAhead)
+	heads := make(chan *storage.Head, readAhead)
 	panicked := make(chan any)
 	go func() {
 		// A panic in this goroutine would end the program. So it is handed to the caller's
@@ -176,7 +177,7 @@ type grouping struct {
 type causeKey struct{ consumer, reason, pattern string }
 
 // of returns the group of a message with this last error. It doesn't add the message.
-func (s *grouping) of(h *yekbar.Head, lastError string) *Group {
+func (s *grouping) of(h *storage.Head, lastError string) *Group {
 	key := causeKey{h.Consumer, h.Reason, errortext.Pattern(lastError)}
 	if g := s.known[key]; g != nil {
 		return g

@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/errortext"
 	"github.com/yekbar-go/yekbar/internal/records/headstart"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // A ListFilter selects parked or dead messages, or entries of the audit log.
@@ -61,7 +62,7 @@ type Held struct {
 	LastError string `json:"-"` // see errorsOf
 }
 
-func newHeld(h *yekbar.Head) Held {
+func newHeld(h *storage.Head) Held {
 	m := Held{
 		Consumer: h.Consumer, MessageID: h.MessageID, State: h.State, Reason: h.Reason, Attempts: h.Attempts,
 		HeldAt: Time{h.At}, Position: h.Position, Ordered: h.Ordered, OrderingKey: h.Message.OrderingKey, Topic: h.Message.Topic,
@@ -114,7 +115,7 @@ func (o *Operator) mergeHeld(ctx context.Context, consumer string, list *HeldLis
 	}
 
 	newestFirst := func(m Held, position int64) int { return cmp.Compare(position, m.Position) }
-	for h, err := range o.survey.Heads(ctx, yekbar.HeadFilter{HeldFilter: held}) {
+	for h, err := range o.survey.Heads(ctx, storage.HeadFilter{HeldFilter: held}) {
 		if err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/records/replays"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // FollowReplay is Follow for the result of a replay. Messages that were named by their IDs
@@ -16,7 +17,7 @@ func (o *Operator) FollowReplay(ctx context.Context, r *Changes, report func(b B
 	}
 
 	return o.follow(ctx, report, func() (Batch, error) {
-		p := yekbar.ReplayProgress{Consumer: r.Consumer}
+		p := storage.ReplayProgress{Consumer: r.Consumer}
 		for _, m := range r.Done {
 			if err := o.countReplayed(ctx, &p, m.ID); err != nil {
 				return Batch{}, err
@@ -27,7 +28,7 @@ func (o *Operator) FollowReplay(ctx context.Context, r *Changes, report func(b B
 }
 
 // countReplayed adds the outcome of a message's last replay to p.
-func (o *Operator) countReplayed(ctx context.Context, p *yekbar.ReplayProgress, id string) error {
+func (o *Operator) countReplayed(ctx context.Context, p *storage.ReplayProgress, id string) error {
 	// The audit log is read last. Otherwise a message that is discarded in between would seem applied.
 	h, err := o.search().Held(ctx, p.Consumer, id)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
 	"github.com/yekbar-go/yekbar/internal/records/prune"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // WakeWithin is how long an autoscaler may take to start a process for work that is due.
@@ -29,7 +30,7 @@ func (o *Operator) ScaledToZero(ctx context.Context, now time.Time, all []*Consu
 		return nil, err
 	}
 
-	scales := func(row yekbar.WorkerMinute) bool { return minutes.SetupOf(row).ScalesToZero }
+	scales := func(row storage.WorkerMinute) bool { return minutes.SetupOf(row).ScalesToZero }
 	anyScales := slices.ContainsFunc(slices.Collect(maps.Values(last)), scales)
 
 	atZero := map[string]bool{}
@@ -51,11 +52,11 @@ func (o *Operator) ScaledToZero(ctx context.Context, now time.Time, all []*Consu
 }
 
 // lastWorkers returns the last row of the newest worker of each consumer.
-func (o *Operator) lastWorkers(ctx context.Context, of []*Consumer) (map[string]yekbar.WorkerMinute, error) {
+func (o *Operator) lastWorkers(ctx context.Context, of []*Consumer) (map[string]storage.WorkerMinute, error) {
 	quietest := slices.MinFunc(of, func(a, b *Consumer) int { return a.SeenAt.Compare(b.SeenAt.Time) })
 	rows, err := o.can.Minutes.LastMinutes(ctx, minutes.Wide, quietest.SeenAt.Add(-minutes.Wide).Truncate(minutes.Wide))
 
-	last := map[string]yekbar.WorkerMinute{}
+	last := map[string]storage.WorkerMinute{}
 	for _, row := range rows {
 		if row.StartedAt.After(last[row.Consumer].StartedAt) {
 			last[row.Consumer] = row
@@ -76,7 +77,7 @@ func (o *Operator) mayBeOverdue(ctx context.Context, now time.Time, c *Consumer)
 
 	// Only the first message of an ordering key can run. It is the last one in this list.
 	firstIsOverdue := map[string]bool{}
-	for h, err := range o.survey.Heads(ctx, yekbar.HeadFilter{HeldFilter: yekbar.HeldFilter{Consumer: c.Name, Limit: StatusSample}, NoErrors: true}) {
+	for h, err := range o.survey.Heads(ctx, storage.HeadFilter{HeldFilter: yekbar.HeldFilter{Consumer: c.Name, Limit: StatusSample}, NoErrors: true}) {
 		if err != nil {
 			return false, err
 		}

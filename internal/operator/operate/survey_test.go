@@ -13,14 +13,15 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 // An olderStore has none of the interfaces for overviews.
 type olderStore struct {
 	yekbar.OperatorStore
-	yekbar.EffectOperator
-	yekbar.RestoreStore
+	storage.EffectOperator
+	storage.RestoreStore
 }
 
 // A sparingStore fails if it is asked for all counts, or for more than one whole message.
@@ -47,7 +48,7 @@ func withAndWithoutSurveyor(t *testing.T, fill func(*shop), check func(s *shop, 
 			s.Operator, err = New(store)
 			must.Succeed(s.t, err)
 			t.Logf("with a %T", store)
-			_, surveys := store.(yekbar.Surveyor)
+			_, surveys := store.(storage.Surveyor)
 			check(s, surveys)
 		}
 	})

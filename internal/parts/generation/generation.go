@@ -11,13 +11,14 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // Pruned reports whether a claim that consumer's handler has found was written for an
 // earlier generation of its message. A younger claim has another cause: a person made the
 // consumer forget the message, or the handler has committed a part by itself.
 func Pruned(ctx context.Context, s yekbar.Session, consumer string, found yekbar.Claimed) (bool, error) {
-	reader, ok := s.(yekbar.WatermarkSession)
+	reader, ok := s.(storage.WatermarkSession)
 	if !ok || found.Fresh || found.At.IsZero() {
 		return false, nil
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // pingTimeout leaves time for a database that wakes up at its first connection.
@@ -18,7 +19,7 @@ const pingTimeout = 15 * time.Second
 
 // Ping returns nil if the store's database answers. It needs neither Yekbar's tables nor a
 // right to them. If store is nil, nobody can be asked, and it passes.
-func Ping(ctx context.Context, store yekbar.Migrator) error {
+func Ping(ctx context.Context, store storage.Migrator) error {
 	if store == nil {
 		return nil
 	}
@@ -33,7 +34,7 @@ func Ping(ctx context.Context, store yekbar.Migrator) error {
 }
 
 // AwaitDatabase repeats Ping while the database is down.
-func AwaitDatabase(ctx context.Context, log *slog.Logger, store yekbar.Migrator) error {
+func AwaitDatabase(ctx context.Context, log *slog.Logger, store storage.Migrator) error {
 	var causes warning.Causes
 	for failures := 1; ; failures++ {
 		err := Ping(ctx, store)

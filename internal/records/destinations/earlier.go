@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // Relays of release 62827012 store no record, but their figures have their routes. So the first
@@ -16,7 +17,7 @@ import (
 const nowhere = "nowhere"
 
 // judgeByFigures refuses the first relay if it conflicts with all relays that run.
-func judgeByFigures(ctx context.Context, store yekbar.MinuteStore, relay Relay) (Decision, error) {
+func judgeByFigures(ctx context.Context, store storage.MinuteStore, relay Relay) (Decision, error) {
 	rows, err := runningRelays(ctx, store)
 	temporary := ctx.Err() != nil || errors.Is(err, yekbar.ErrUnavailable) || errors.Is(err, yekbar.ErrTransient)
 	if err != nil && temporary {
@@ -37,7 +38,7 @@ func judgeByFigures(ctx context.Context, store yekbar.MinuteStore, relay Relay) 
 }
 
 // runningRelays returns the figures of the running relays that have routes in them.
-func runningRelays(ctx context.Context, store yekbar.MinuteStore) ([]yekbar.WorkerMinute, error) {
+func runningRelays(ctx context.Context, store storage.MinuteStore) ([]storage.WorkerMinute, error) {
 	if store == nil {
 		return nil, nil
 	}
@@ -47,13 +48,13 @@ func runningRelays(ctx context.Context, store yekbar.MinuteStore) ([]yekbar.Work
 	}
 
 	rows, err := store.LastMinutes(ctx, minutes.Narrow, now.Add(-2*minutes.Narrow))
-	return slices.DeleteFunc(rows, func(row yekbar.WorkerMinute) bool {
+	return slices.DeleteFunc(rows, func(row storage.WorkerMinute) bool {
 		runs := row.State != minutes.Stopped && now.Sub(row.SeenAt) < 3*minutes.Every
 		return !runs || len(routesOf(row)) == 0
 	}), err
 }
 
-func routesOf(row yekbar.WorkerMinute) (routes []Route) {
+func routesOf(row storage.WorkerMinute) (routes []Route) {
 	for _, r := range minutes.SetupOf(row).Routes {
 		if !slices.Contains(r.To, nowhere) {
 			routes = append(routes, Route{Pattern: r.Pattern, To: r.To})

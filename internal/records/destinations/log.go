@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // A Store keeps records and refusals in its audit log.
@@ -31,7 +32,7 @@ const recentRefusals = 50
 
 // Admit decides about a relay, and stores what is new. figures may be nil. If nothing is new, it
 // takes one read.
-func Admit(ctx context.Context, store Store, figures yekbar.MinuteStore, relay Relay) (Decision, error) {
+func Admit(ctx context.Context, store Store, figures storage.MinuteStore, relay Relay) (Decision, error) {
 	for {
 		recorded, newest, err := Read(ctx, store)
 		if err != nil {

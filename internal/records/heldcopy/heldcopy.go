@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -117,14 +118,14 @@ var errNoCopy = errors.New("yekbar: the entry of the audit log contains no messa
 
 // DecodeHead returns the head of a message, with only its last error. It needs only the
 // first line of the copy.
-func DecodeHead(detail []byte) (*yekbar.Head, error) {
+func DecodeHead(detail []byte) (*storage.Head, error) {
 	line, _, _ := bytes.Cut(detail, []byte("\n"))
 	var c head
 	if err := json.Unmarshal(line, &c); err != nil {
 		return nil, fmt.Errorf("%w: %w", errNoCopy, err)
 	}
 	key, err := schema.DecodeText(c.OrderingKey)
-	return &yekbar.Head{HeldMessage: yekbar.HeldMessage{
+	return &storage.Head{HeldMessage: yekbar.HeldMessage{
 		State: c.State, Reason: c.Reason, Errors: c.Errors[max(len(c.Errors)-1, 0):], Attempts: c.Attempts, Ordered: c.Ordered, Position: c.Position, At: c.At,
 		Message: yekbar.Message{OrderingKey: key},
 	}}, err

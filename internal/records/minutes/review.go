@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // Some mistakes are in no single process, but between two. So a Writer also reads the rows of
@@ -26,7 +27,7 @@ const (
 	rollout = 15 * time.Minute
 )
 
-// A Setup is what an owner tells its peers, as JSON in yekbar.WorkerMinute.Setup. Workers of
+// A Setup is what an owner tells its peers, as JSON in storage.WorkerMinute.Setup. Workers of
 // other releases read it, so the names and the meaning of the values must stay.
 type Setup struct {
 	// Shared are the settings that must be equal, by name.
@@ -47,7 +48,7 @@ type Setup struct {
 }
 
 // SetupOf returns the Setup of a row.
-func SetupOf(row yekbar.WorkerMinute) (s Setup) {
+func SetupOf(row storage.WorkerMinute) (s Setup) {
 	_ = json.Unmarshal([]byte(row.Setup), &s) // earlier releases write none
 	return s
 }
@@ -123,7 +124,7 @@ func (w *Writer) review(ctx context.Context) {
 
 // peers returns the rows that peers have written since the last review. A recent row alone
 // proves nothing: its writer may have been killed, or the database's clock set back.
-func (r *reviews) peers(own yekbar.WorkerMinute, rows []yekbar.WorkerMinute) (alive []yekbar.WorkerMinute) {
+func (r *reviews) peers(own storage.WorkerMinute, rows []storage.WorkerMinute) (alive []storage.WorkerMinute) {
 	before := r.seen
 	r.seen = map[string]time.Time{}
 	for _, row := range rows {
@@ -139,7 +140,7 @@ func (r *reviews) peers(own yekbar.WorkerMinute, rows []yekbar.WorkerMinute) (al
 }
 
 // conflicts compares the owner with one peer.
-func (w *Writer) conflicts(row yekbar.WorkerMinute) (found []yekbar.Warning) {
+func (w *Writer) conflicts(row storage.WorkerMinute) (found []yekbar.Warning) {
 	if row.Kind != w.totals.own.Kind {
 		return w.compareRetentions(row)
 	}
@@ -165,7 +166,7 @@ func (w *Writer) conflicts(row yekbar.WorkerMinute) (found []yekbar.Warning) {
 
 // compareRetentions compares an HTTP handler with a worker that has its name. Both delete the claims
 // under that name. The handler keeps to the longer retention, but the worker only knows its own.
-func (w *Writer) compareRetentions(row yekbar.WorkerMinute) []yekbar.Warning {
+func (w *Writer) compareRetentions(row storage.WorkerMinute) []yekbar.Warning {
 	handler, worker := w.totals.last.Setup, SetupOf(row)
 	switch {
 	case row.Kind == HTTP:

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // A Reading is how a writer's owner is doing. The counts never go down.
@@ -31,16 +32,16 @@ type sample struct {
 
 // totals turns readings into rows. It does no I/O.
 type totals struct {
-	own     yekbar.WorkerMinute // what all rows share
-	started time.Time           // by this machine's clock
-	last    sample              // with the counts since the start
-	samples []sample            // not in rows yet
+	own     storage.WorkerMinute // what all rows share
+	started time.Time            // by this machine's clock
+	last    sample               // with the counts since the start
+	samples []sample             // not in rows yet
 
 	// The database's clock showed there when this machine's showed here.
 	here, there time.Time
 
 	// rows has the unwritten rows of each width, oldest first, or else its newest row.
-	rows [len(widths)][]yekbar.WorkerMinute
+	rows [len(widths)][]storage.WorkerMinute
 	// written is 0 in the first case, and 1 in the second.
 	written [len(widths)]int
 }
@@ -135,7 +136,7 @@ func (t *totals) fold(here, there time.Time, topics []string) {
 
 // row returns the row of widths[i] that counts a time, to be changed. It never returns to an
 // earlier row: that would replace stored totals by lower ones.
-func (t *totals) row(i int, at time.Time) *yekbar.WorkerMinute {
+func (t *totals) row(i int, at time.Time) *storage.WorkerMinute {
 	rows := t.rows[i]
 	if minute := at.Truncate(widths[i]); len(rows) == 0 || minute.After(rows[len(rows)-1].Minute) {
 		r := t.own
@@ -148,9 +149,9 @@ func (t *totals) row(i int, at time.Time) *yekbar.WorkerMinute {
 }
 
 // write passes the unwritten rows to save, oldest first, and stops at its first error.
-func (t *totals) write(save func([]yekbar.WorkerMinute) error) error {
+func (t *totals) write(save func([]storage.WorkerMinute) error) error {
 	for {
-		var some []yekbar.WorkerMinute
+		var some []storage.WorkerMinute
 		var taken [len(widths)]int
 		for i, rows := range t.rows {
 			taken[i] = min(len(rows)-t.written[i], rowsAtOnce)

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // Header marks an effect whose call may have been made before a restore. The effects that
@@ -37,7 +37,7 @@ type CallStore interface {
 }
 
 // Assume is for a CallStore. It returns the record that AssumeCalledSince stores.
-func Assume(c yekbar.EffectCalls, since time.Time) yekbar.EffectCalls {
+func Assume(c storage.EffectCalls, since time.Time) storage.EffectCalls {
 	switch {
 	case c.Answer != nil:
 		return c

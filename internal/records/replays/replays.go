@@ -1,4 +1,4 @@
-// Package replays has the rules of yekbar.ReplayStore that all stores share.
+// Package replays has the rules of storage.ReplayStore that all stores share.
 package replays
 
 import (
@@ -8,12 +8,13 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/records/refuse"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 var validBatch = regexp.MustCompile(`^[\w-]{1,64}$`)
 
 // Validate checks the arguments of ReplayMany.
-func Validate(r yekbar.BulkReplay, by yekbar.Actor) error {
+func Validate(r storage.BulkReplay, by yekbar.Actor) error {
 	switch {
 	case !validBatch.MatchString(r.Batch):
 		return fmt.Errorf("the ID of the batch is %.80q; use 1 to 64 ASCII letters, digits, - and _", r.Batch)
@@ -25,7 +26,7 @@ func Validate(r yekbar.BulkReplay, by yekbar.Actor) error {
 
 // Takes reports whether r replays h, unless the batch has replayed it before. h needs
 // only its MessageID and the fields of its HoldVersion.
-func Takes(r yekbar.BulkReplay, h *yekbar.HeldMessage) bool {
+func Takes(r storage.BulkReplay, h *yekbar.HeldMessage) bool {
 	return h.State == yekbar.StateDead && h.Position <= r.End && r.Messages[h.MessageID] == h.HoldVersion() &&
 		!refuse.BulkReplay(h.Reason)
 }
@@ -43,7 +44,7 @@ func Mark(batch string) string { return "batch:" + batch }
 //
 // It needs no claims, which may have been pruned: a held message goes away only when it
 // is applied, or with an entry in the audit log.
-func Count(p *yekbar.ReplayProgress, n int, ending string, state yekbar.State, reason string) {
+func Count(p *storage.ReplayProgress, n int, ending string, state yekbar.State, reason string) {
 	switch {
 	case ending == audit.Stop:
 		p.Stopped += n

@@ -1,7 +1,7 @@
 // Package survey gives a worker the consumers and the counts of held messages, at a cost
 // that doesn't grow with the tables.
 //
-// It uses a yekbar.Surveyor only if that is the very store which has the slower method. A
+// It uses a storage.Surveyor only if that is the very store which has the slower method. A
 // wrapper that has only the slower method is asked, and not the store behind it.
 package survey
 
@@ -11,11 +11,12 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // Consumers returns all consumers. Their counts of held messages may be missing.
 func Consumers(ctx context.Context, store yekbar.OperatorStore) ([]yekbar.ConsumerStatus, error) {
-	if s, ok := store.(yekbar.Surveyor); ok {
+	if s, ok := store.(storage.Surveyor); ok {
 		return s.ListConsumers(ctx)
 	}
 	return store.Consumers(ctx)

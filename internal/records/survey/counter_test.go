@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/records/survey"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -59,8 +60,8 @@ func (l lab) count(times int) (n survey.Counts) {
 // A blindStore has only the sample: the wrong twin of the walk.
 type blindStore struct{ *memstore.Store }
 
-func (blindStore) Heads(context.Context, yekbar.HeadFilter) iter.Seq2[*yekbar.Head, error] {
-	return func(func(*yekbar.Head, error) bool) {}
+func (blindStore) Heads(context.Context, storage.HeadFilter) iter.Seq2[*storage.Head, error] {
+	return func(func(*storage.Head, error) bool) {}
 }
 
 func TestTheWalkFindsWhatTheSampleHides(t *testing.T) {

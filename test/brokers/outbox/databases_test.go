@@ -13,6 +13,7 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -23,7 +24,7 @@ import (
 type database struct {
 	backend interface {
 		outbox.Backend
-		yekbar.Migrator
+		storage.Migrator
 	}
 	// add adds messages in a transaction that the store did not begin, and commits
 	// it or rolls it back.

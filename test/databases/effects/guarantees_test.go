@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -141,7 +142,7 @@ var guarantees = []guarantee{
 		if err := p.wantUnknown("o1"); err != nil {
 			return err
 		}
-		store, _ := yekbar.Find[yekbar.RepeatStore](p.store)
+		store, _ := yekbar.Find[storage.RepeatStore](p.store)
 		if err := store.ReplayAnyway(s.Context(), effectName, "o1", nil, yekbar.Actor{Name: "ann", Reason: "a test"}); err != nil {
 			s.Fatal(err)
 		}

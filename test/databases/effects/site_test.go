@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/store/storetest"
@@ -146,7 +147,7 @@ func (p *process) runUntil(what string, done func() bool) {
 // settle runs a worker until no charge is parked.
 func (p *process) settle() {
 	p.Helper()
-	counter, _ := yekbar.Find[yekbar.HeldCounter](p.store)
+	counter, _ := yekbar.Find[storage.HeldCounter](p.store)
 	p.runUntil("no charge is parked", func() bool {
 		held, err := counter.CountHeld(p.Context(), effectName)
 		if err != nil {

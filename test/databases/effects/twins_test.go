@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 )
@@ -49,7 +50,7 @@ func (s service) spoil(p *parts) {
 	case recordsLater:
 		p.do = func(ctx context.Context, c *effect.Call) ([]byte, error) {
 			answer, err := right.do(ctx, c)
-			calls, _ := yekbar.Find[yekbar.EffectStore](right.store)
+			calls, _ := yekbar.Find[storage.EffectStore](right.store)
 			_, _, recordErr := calls.BeginCall(ctx, effectName, c.ID, 0)
 			return answer, errors.Join(err, recordErr)
 		}
@@ -70,23 +71,23 @@ func (s service) spoil(p *parts) {
 // A wrongStore makes the mistakes that concern the database.
 type wrongStore struct {
 	yekbar.Store[tx]
-	yekbar.EffectStore
-	yekbar.EffectOperator
-	yekbar.RepeatStore
+	storage.EffectStore
+	storage.EffectOperator
+	storage.RepeatStore
 	service
 }
 
 func newWrongStore(s service, right yekbar.Store[tx]) *wrongStore {
 	wrong := &wrongStore{Store: right, service: s}
-	wrong.EffectStore, _ = yekbar.Find[yekbar.EffectStore](right)
-	wrong.EffectOperator, _ = yekbar.Find[yekbar.EffectOperator](right)
-	wrong.RepeatStore, _ = yekbar.Find[yekbar.RepeatStore](right)
+	wrong.EffectStore, _ = yekbar.Find[storage.EffectStore](right)
+	wrong.EffectOperator, _ = yekbar.Find[storage.EffectOperator](right)
+	wrong.RepeatStore, _ = yekbar.Find[storage.RepeatStore](right)
 	return wrong
 }
 
 func (s *wrongStore) Unwrap() any { return s.Store }
 
-func (s *wrongStore) BeginCall(ctx context.Context, consumer, messageID string, repeat time.Duration) (yekbar.EffectCalls, bool, error) {
+func (s *wrongStore) BeginCall(ctx context.Context, consumer, messageID string, repeat time.Duration) (storage.EffectCalls, bool, error) {
 	if s.Mistake != recordsLater && s.Mistake != countsFromLast {
 		return s.EffectStore.BeginCall(ctx, consumer, messageID, repeat)
 	}
@@ -96,14 +97,14 @@ func (s *wrongStore) BeginCall(ctx context.Context, consumer, messageID string, 
 	case err != nil:
 		return c, false, err
 	case s.Mistake == recordsLater && !known:
-		return yekbar.EffectCalls{Calls: 1}, true, nil
+		return storage.EffectCalls{Calls: 1}, true, nil
 	case s.Mistake == countsFromLast && c.Now.Sub(c.CalledAt) < repeat:
 		repeat = effect.Forever
 	}
 	return s.EffectStore.BeginCall(ctx, consumer, messageID, repeat)
 }
 
-func (s *wrongStore) UndoCalls(ctx context.Context, consumer, messageID string, c yekbar.EffectCalls) (bool, error) {
+func (s *wrongStore) UndoCalls(ctx context.Context, consumer, messageID string, c storage.EffectCalls) (bool, error) {
 	if s.Mistake == asksOnce {
 		found, err := s.FindCalls(ctx, consumer, []string{messageID})
 		if err != nil {
@@ -126,11 +127,11 @@ func (s *wrongStore) Bind(tx tx) (yekbar.Session, error) {
 	if err != nil || s.Mistake != reversesOrder {
 		return session, err
 	}
-	return reversingSession{session.(yekbar.EffectSession), s.service, tx}, nil
+	return reversingSession{session.(storage.EffectSession), s.service, tx}, nil
 }
 
 type reversingSession struct {
-	yekbar.EffectSession
+	storage.EffectSession
 	service
 	tx tx
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -68,7 +69,7 @@ func (s *site) wantTally(f yekbar.HeldFilter, want int) {
 
 func (s *site) wantListed(f yekbar.HeldFilter, want int) {
 	can, heads, whole := abilities.Of(s.store), 0, 0
-	for _, err := range can.Surveyor.Heads(s.Context(), yekbar.HeadFilter{HeldFilter: f}) {
+	for _, err := range can.Surveyor.Heads(s.Context(), storage.HeadFilter{HeldFilter: f}) {
 		must.Succeed(s, err)
 		heads++
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -171,14 +172,14 @@ func TestOneMessageIsFoundByItsID(t *testing.T) {
 				t.Parallel()
 				s := newCountingSite(t, store, statistics)
 				s.fill(true, batch{"go", 2 * mostReads, ownKey, old})
-				effects, _ := yekbar.Find[yekbar.EffectStore](s.store)
+				effects, _ := yekbar.Find[storage.EffectStore](s.store)
 				hs, err := s.holding.TakeDue(s.Context(), consumer, calls, time.Hour)
 				if len(hs) != calls {
 					t.Fatalf("TakeDue returned %d messages and %v, want %d", len(hs), err, calls)
 				}
 				for _, h := range hs {
 					reads := s.reads(func() {
-						_, _, err := effects.BeginCall(yekbar.IfVersion(s.Context(), h.Version), consumer, h.MessageID, 0)
+						_, _, err := effects.BeginCall(storage.IfVersion(s.Context(), h.Version), consumer, h.MessageID, 0)
 						must.Succeed(s, err)
 						_, err = s.store.Attempt(s.Context(), []yekbar.Claim{{Consumer: consumer, MessageID: h.MessageID, FromParked: true}},
 							func(context.Context, any, []int) error { return nil })

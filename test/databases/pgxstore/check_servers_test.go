@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -32,7 +33,7 @@ func TestImitatedServersAreRefusedByName(t *testing.T) {
 	}
 	type store interface {
 		yekbar.Checker
-		yekbar.Migrator
+		storage.Migrator
 	}
 	stores := []store{pgxstore.New(pool, pgxstore.Config{}), sqlstore.New(db, sqlstore.PostgreSQL, sqlstore.Config{})}
 

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 )
 
@@ -19,7 +20,7 @@ func planCharge(ctx context.Context, store *pgxstore.Store, tx pgx.Tx, id string
 	if err != nil {
 		return err
 	}
-	_, err = session.(yekbar.EffectSession).PlanEffect(ctx, &yekbar.HeldMessage{
+	_, err = session.(storage.EffectSession).PlanEffect(ctx, &yekbar.HeldMessage{
 		Consumer: "charge", MessageID: id, State: yekbar.StateParked, Reason: yekbar.ReasonPlanned, Ordered: ordered,
 		Message: yekbar.Message{ID: id, OrderingKey: "customer-1", Payload: []byte("12.50")},
 	}, longWait)
@@ -146,7 +147,7 @@ func TestPgxStoreQueuedFailureIsNotThatOfTheEffect(t *testing.T) {
 				"PlanEffect": func(ctx context.Context, tx pgx.Tx) error { return planCharge(ctx, s.store, tx, "e-1", true) },
 				"Installation": func(ctx context.Context, tx pgx.Tx) error { // a process's first Plan calls it
 					session, _ := s.store.Bind(tx)
-					_, err := session.(yekbar.EffectSession).Installation(ctx)
+					_, err := session.(storage.EffectSession).Installation(ctx)
 					return err
 				},
 			} {
@@ -192,7 +193,7 @@ func TestPgxStoreEffectTooLarge(t *testing.T) {
 	s := newShop(t)
 	err := s.store.InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
 		session, _ := s.store.Bind(tx)
-		_, err := session.(yekbar.EffectSession).PlanEffect(ctx, &yekbar.HeldMessage{
+		_, err := session.(storage.EffectSession).PlanEffect(ctx, &yekbar.HeldMessage{
 			Consumer: "charge", MessageID: "e-1", State: yekbar.StateParked, Reason: yekbar.ReasonPlanned,
 			Message: yekbar.Message{Payload: make([]byte, 1<<30)}, // it is never read, so it takes no memory
 		}, longWait)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -127,7 +128,7 @@ func TestMigrateWaitsForTheRelease(t *testing.T) {
 // An operatorStore has the methods without a handler that both stores for
 // PostgreSQL have.
 type operatorStore interface {
-	yekbar.Migrator
+	storage.Migrator
 	yekbar.Checker
 	yekbar.RetentionStore
 	yekbar.OperatorStore

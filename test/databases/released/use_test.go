@@ -16,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -87,7 +88,7 @@ func equal[T comparable](t testing.TB, what string, got, want []T) {
 
 // use migrates a filled database and then uses all its data.
 func use[Tx any](t *testing.T, s yekbar.Store[Tx], consumers []string) {
-	m := need[yekbar.Migrator](t, s)
+	m := need[storage.Migrator](t, s)
 	filled, _, err := m.SchemaVersion(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -187,7 +188,7 @@ func (u *user[Tx]) lists() {
 	if s := status[u.name+"-paused"]; !s.Paused || s.PausedBy != someone || s.PausedAt.IsZero() {
 		u.Errorf("the status of the paused consumer is wrong: %+v", s)
 	}
-	counted, err := need[yekbar.HeldCounter](u, u.store).CountHeld(u.Context(), u.name)
+	counted, err := need[storage.HeldCounter](u, u.store).CountHeld(u.Context(), u.name)
 	if err != nil || counted.Parked != 5 || counted.Dead != int64(len(reasons)) {
 		u.Errorf("CountHeld returned %+v and error %v, want the numbers of the status", counted, err)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // The content of the columns that version 9 has and version 6 lacked. The settings are stored
@@ -40,11 +41,11 @@ func fillVersion9[Tx any](t testing.TB, s yekbar.Store[Tx], consumer string) {
 		*s = storedSettings
 	}))
 
-	row := yekbar.WorkerMinute{
+	row := storage.WorkerMinute{
 		Width: time.Minute, Minute: minute, Consumer: name, Worker: "w", StartedAt: minute, StateAt: minute, SeenAt: minute,
 		Warnings: storedWarnings, Setup: storedSetup,
 	}
-	must.Succeed(t, need[yekbar.MinuteStore](t, s).SaveMinutes(t.Context(), []yekbar.WorkerMinute{row}))
+	must.Succeed(t, need[storage.MinuteStore](t, s).SaveMinutes(t.Context(), []storage.WorkerMinute{row}))
 }
 
 // version9 reads the rows of fillVersion9.
@@ -56,9 +57,9 @@ func (u *user[Tx]) version9() {
 		u.Errorf("the consumer has the settings %+v, want %+v", all[name], storedSettings)
 	}
 
-	rows, err := need[yekbar.MinuteStore](u, u.store).Minutes(u.Context(), time.Minute, minute)
+	rows, err := need[storage.MinuteStore](u, u.store).Minutes(u.Context(), time.Minute, minute)
 	must.Succeed(u, err)
-	rows = slices.DeleteFunc(rows, func(row yekbar.WorkerMinute) bool { return row.Consumer != name })
+	rows = slices.DeleteFunc(rows, func(row storage.WorkerMinute) bool { return row.Consumer != name })
 	if len(rows) != 1 || !slices.Equal(rows[0].Warnings, storedWarnings) || rows[0].Setup != storedSetup {
 		u.Errorf("the worker has the rows %+v, want one with its warnings and its setup", rows)
 	}

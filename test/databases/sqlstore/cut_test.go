@@ -15,6 +15,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -68,7 +69,7 @@ func TestMigrateGoesOnAfterACutStatement(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, d drivers.Driver) {
 		test, p := behindProxy(t, d, sqlFixture{})
-		s := test.Store.(yekbar.Migrator)
+		s := test.Store.(storage.Migrator)
 		if err := s.MigrateTo(test.ctx, 3); err != nil {
 			t.Fatal(err)
 		}
@@ -113,9 +114,9 @@ type fullStore[Tx any] interface {
 	yekbar.Store[Tx]
 	yekbar.AttemptStore
 	yekbar.Checker
-	yekbar.EffectStore
+	storage.EffectStore
 	yekbar.HoldingStore
-	yekbar.Migrator
+	storage.Migrator
 	yekbar.OperatorStore
 	yekbar.PositionStore
 	yekbar.RegistryStore

@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -147,10 +148,10 @@ func checkCommits[Tx any](w commitWatch, store yekbar.Store[Tx], ownTx func(func
 
 	w.want("a planned effect", ownTx(func(tx Tx) error {
 		planned := &yekbar.HeldMessage{Consumer: "charge", MessageID: "7", State: yekbar.StateParked, Reason: yekbar.ReasonPlanned}
-		_, err := must.Get(store.Bind(tx)).(yekbar.EffectSession).PlanEffect(ctx, planned, time.Second)
+		_, err := must.Get(store.Bind(tx)).(storage.EffectSession).PlanEffect(ctx, planned, time.Second)
 		return err
 	}))
-	_, _, err = store.(yekbar.EffectStore).BeginCall(ctx, "charge", "7", 0)
+	_, _, err = store.(storage.EffectStore).BeginCall(ctx, "charge", "7", 0)
 	w.want("the record of a call", err)
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -31,7 +32,7 @@ func plan(t testing.TB, s *sqlstore.Store, ids ...string) {
 			return err
 		}
 		for _, id := range ids {
-			got, err := session.(yekbar.EffectSession).PlanEffect(ctx, &yekbar.HeldMessage{
+			got, err := session.(storage.EffectSession).PlanEffect(ctx, &yekbar.HeldMessage{
 				Consumer: "c", MessageID: id, State: yekbar.StateParked, Reason: yekbar.ReasonPlanned, Message: yekbar.Message{ID: id},
 			}, time.Second)
 			if err != nil || !got.Fresh {
@@ -54,14 +55,14 @@ func applyEffect(ctx context.Context, s *sqlstore.Store, id string, before func(
 		if err != nil {
 			return err
 		}
-		err = session.(yekbar.EffectSession).EndEffect(ctx, "c", id)
+		err = session.(storage.EffectSession).EndEffect(ctx, "c", id)
 		before()
 		return err
 	})
 	return err
 }
 
-type beginCallFunc func(ctx context.Context, consumer, messageID string, repeat time.Duration) (yekbar.EffectCalls, bool, error)
+type beginCallFunc func(ctx context.Context, consumer, messageID string, repeat time.Duration) (storage.EffectCalls, bool, error)
 
 // raceCalls lets several processes begin the call of each effect at the same time,
 // and returns the effects with more than one call, and those with none.
@@ -137,7 +138,7 @@ func TestSQLStoreOneProcessCalls(t *testing.T) {
 		looked.Add(len(stores))
 		processes = nil
 		for _, s := range stores {
-			processes = append(processes, func(ctx context.Context, consumer, messageID string, _ time.Duration) (c yekbar.EffectCalls, begun bool, err error) {
+			processes = append(processes, func(ctx context.Context, consumer, messageID string, _ time.Duration) (c storage.EffectCalls, begun bool, err error) {
 				found, err := s.FindCalls(ctx, consumer, []string{messageID})
 				looked.Done()
 				looked.Wait()

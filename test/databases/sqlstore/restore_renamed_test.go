@@ -6,6 +6,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -18,7 +19,7 @@ func TestARestoreUnderAFormerNameIsRefused(t *testing.T) {
 		yekbar.HoldingStore
 		yekbar.OperatorStore
 		yekbar.RegistryStore
-		yekbar.RestoreStore
+		storage.RestoreStore
 	}
 	check := func(t *testing.T, s store) {
 		ctx, ada := t.Context(), yekbar.Actor{Name: "ada", Reason: "test"}

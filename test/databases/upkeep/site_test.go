@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -40,7 +41,7 @@ type site struct {
 
 // A store has what the tests need of both SQL stores.
 type store interface {
-	yekbar.Migrator
+	storage.Migrator
 	yekbar.Checker
 	yekbar.OperatorStore
 }

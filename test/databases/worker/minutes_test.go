@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -104,9 +105,9 @@ func TestALockedTableOfMinutesKeepsNoConnection(t *testing.T) {
 }
 
 // rowsOfAWrite returns the narrow and the wide row of one of 50 workers, of ten consumers.
-func rowsOfAWrite(at time.Time, n int) (rows []yekbar.WorkerMinute) {
+func rowsOfAWrite(at time.Time, n int) (rows []storage.WorkerMinute) {
 	for _, width := range []time.Duration{minutes.Narrow, minutes.Wide} {
-		rows = append(rows, yekbar.WorkerMinute{
+		rows = append(rows, storage.WorkerMinute{
 			Width: width, Minute: at.Truncate(width), Consumer: fmt.Sprint("consumer-", n%10), Worker: fmt.Sprintf("%012d", n),
 			Kind: minutes.Worker, Release: "v1.42.0", Host: "shop-7d9c5b6f4-x2x9z", State: minutes.Running, Topics: []string{"orders.placed", "orders.paid"},
 			StartedAt: at.Add(-minutes.Keep), StateAt: at.Add(-minutes.Keep), SeenAt: at, Applied: 700, Duplicates: 7, HasLag: true,
@@ -175,7 +176,7 @@ func BenchmarkMinutesActivity(b *testing.B) {
 	eachDatabase(b, func(b *testing.B, s *sqlstore.Store, _ *sql.DB) {
 		now := time.Now()
 		for age := minutes.Keep; age >= 0; age -= minutes.Narrow {
-			var rows []yekbar.WorkerMinute
+			var rows []storage.WorkerMinute
 			for n := range 50 {
 				both := rowsOfAWrite(now.Add(-age), n)
 				if rows = append(rows, both[0]); age%minutes.Wide == 0 {

@@ -19,6 +19,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -66,7 +67,7 @@ func TestOnlyTheWorkersThatLostAClaimStop(t *testing.T) {
 func TestABadRowOfMinutesFailsOnlyItsWriter(t *testing.T) {
 	withLoggedStore(t, func(t *testing.T, store *pgxstore.Store, pool *pgxpool.Pool, _ *statementLog) {
 		must.Get(pool.Exec(t.Context(), "ALTER TABLE yekbar.worker_minutes ADD CHECK (consumer_name <> 'consumer-1')"))
-		figures, _ := yekbar.Find[yekbar.MinuteStore](store)
+		figures, _ := yekbar.Find[storage.MinuteStore](store)
 
 		var writers sync.WaitGroup
 		for n := range 3 {

@@ -17,6 +17,7 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/webform"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
@@ -31,7 +32,7 @@ type site struct {
 		yekbar.OperatorStore
 		Register(context.Context, yekbar.Registration) error
 		Hold(context.Context, *yekbar.HeldMessage) (bool, error)
-		BeginCall(context.Context, string, string, time.Duration) (yekbar.EffectCalls, bool, error)
+		BeginCall(context.Context, string, string, time.Duration) (storage.EffectCalls, bool, error)
 		OutboxQueue() outbox.Queue
 	}
 	add     func(*yekbar.Message) error // to the outbox

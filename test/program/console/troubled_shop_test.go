@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
@@ -87,12 +88,12 @@ func runTroubledShop(t *testing.T, store *sqlstore.Store) {
 
 // earlierMinutes returns the figures of two hours, with a new release between them. The real workers
 // run too briefly for a chart.
-func earlierMinutes() (rows []yekbar.WorkerMinute) {
+func earlierMinutes() (rows []storage.WorkerMinute) {
 	from := time.Now().Truncate(time.Minute).Add(-2 * time.Hour)
 	for i := range int64(120) {
 		minute, release := from.Add(time.Duration(i)*time.Minute), fmt.Sprintf("v1.4%d.0", i/60)
 		started := from.Add(time.Duration(i/60) * time.Hour)
-		rows = append(rows, yekbar.WorkerMinute{
+		rows = append(rows, storage.WorkerMinute{
 			Width: time.Minute, Minute: minute, Consumer: "inventory", Worker: release, Kind: "worker", Release: release, Host: long[:60], State: "running",
 			StartedAt: started, StateAt: started, SeenAt: minute.Add(time.Minute), Applied: 6000 + i*37%900, Duplicates: 40 + i%30, Failed: i / 60 * (i % 9),
 		})

@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -112,7 +113,7 @@ func (c batchCase) statements(m *yekbar.Message) (ss []yekbar.Statement) {
 type shop[Tx any] struct {
 	store interface {
 		yekbar.Store[Tx]
-		yekbar.Migrator
+		storage.Migrator
 	}
 	pool session
 	inTx func(Tx) session

@@ -16,6 +16,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -227,7 +228,7 @@ func checkOutside[Tx any](t *testing.T, store yekbar.Store[Tx], d sqlstore.Diale
 
 		want("the store's own use", nil, func(ctx context.Context) error {
 			_, statsErr := store.(outbox.Backend).OutboxQueue().Stats(ctx)
-			_, countErr := store.(yekbar.HeldCounter).CountHeld(ctx, "inventory")
+			_, countErr := store.(storage.HeldCounter).CountHeld(ctx, "inventory")
 			return errors.Join(statsErr, countErr)
 		})
 		if store.Features().LockWait { // on SQLite a handler can't begin a second transaction

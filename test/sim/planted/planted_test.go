@@ -87,8 +87,8 @@ var plantedBugs = []plantedBug{
 	{"a relay that has stood aside never comes back", "progress|liveness", "outbox/relay_aside.go", "\tl.aside = nil\n", "if true {\nreturn\n}\n"},
 	{"a goroutine is left", "leak", "worker/run.go", "\tdefer stopExtending()\n", "\tdefer stopExtending()\ngo func() { select {} }()\n"},
 
-	{"a delivery is stored over another one's claim", "early ack|lost|correction|twice|unseen|revived", "worker/hold.go", "version := yekbar.Unclaimed", `version := yekbar.Version("")`},
-	{"a person changes what a colleague has replayed", "unseen", "store/memstore/operator.go", "s.checkVersion(k, yekbar.WantedVersion(ctx))", `s.checkVersion(k, "")`},
+	{"a delivery is stored over another one's claim", "early ack|lost|correction|twice|unseen|revived", "worker/hold.go", "version := storage.Unclaimed", `version := yekbar.Version("")`},
+	{"a person changes what a colleague has replayed", "unseen", "store/memstore/operator.go", "s.checkVersion(k, storage.WantedVersion(ctx))", `s.checkVersion(k, "")`},
 	{"a follower is parked before the message in front of it", "order: m", "worker/queue.go", "return j.previous == nil || j.previous.decision == acknowledge", "return true"},
 	{"a stuck handler keeps what its attempt took", "progress|liveness|leak", "worker/stuck_handler.go", "\tdefer a.release()\n", ""},
 	{"a message is applied although its claim may be deleted", "twice|revived", "worker/too_old.go", "w.mayBeTooOld(j) && w.ownsID(j)", "false"},

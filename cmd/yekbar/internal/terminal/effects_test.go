@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // newEffects returns a bench with the effect "charge". For each state, it has an effect
@@ -80,7 +81,7 @@ func (b *bench) effect(id string) *yekbar.HeldMessage {
 	return nil
 }
 
-func (b *bench) calls(id string) yekbar.EffectCalls {
+func (b *bench) calls(id string) storage.EffectCalls {
 	b.t.Helper()
 	calls, err := b.store.FindCalls(b.t.Context(), "charge", []string{id})
 	if err != nil {

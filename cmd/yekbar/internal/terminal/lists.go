@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/catalog/reasons"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/records/refuse"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
@@ -18,7 +19,7 @@ import (
 // ReasonsHelp lists the reasons for which messages are in a state, for help texts.
 func ReasonsHelp(state yekbar.State) string {
 	text := "Reasons:\n"
-	names := reasons.Where(func(r reasons.Reason) bool { return yekbar.StateOf(r.Name) == state })
+	names := reasons.Where(func(r reasons.Reason) bool { return storage.StateOf(r.Name) == state })
 	slices.Sort(names)
 	for _, r := range names {
 		text += fmt.Sprintf("\n    %-13s  %s", r, reasons.Of(r).Text)

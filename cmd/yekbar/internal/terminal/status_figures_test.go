@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -21,20 +22,20 @@ func TestStatusShowsFiguresAndInventsNone(t *testing.T) {
 		b := newBench(t)
 		<-time.After(30 * time.Second)
 		now := time.Now()
-		save := func(r yekbar.WorkerMinute) {
+		save := func(r storage.WorkerMinute) {
 			r.Minute, r.SeenAt, r.StateAt, r.Host = now.Truncate(time.Minute), now, now.Add(-20*time.Second), "host\x1b[2J"
 			narrow, wide := r, r
 			narrow.Width, wide.Width = minutes.Narrow, minutes.Wide
-			b.want(b.store.SaveMinutes(t.Context(), []yekbar.WorkerMinute{narrow, wide}))
+			b.want(b.store.SaveMinutes(t.Context(), []storage.WorkerMinute{narrow, wide}))
 		}
 		for _, name := range []string{"old", "back"} {
 			b.want(b.store.Register(t.Context(), yekbar.Registration{Consumer: name}))
 		}
 		started := now.Add(-30 * time.Second)
-		save(yekbar.WorkerMinute{Consumer: "c", Worker: "w1", Release: "v1", State: minutes.Running, StartedAt: started, Applied: 60, HasLag: true, Lag: 1500 * time.Millisecond})
-		save(yekbar.WorkerMinute{Consumer: "c", Worker: "w2", Release: "v2", State: minutes.Unhealthy, StartedAt: now, Problems: []string{"handlers are stuck"}})
-		save(yekbar.WorkerMinute{Consumer: "back", Worker: "w3", State: minutes.Stopped, StartedAt: started})
-		save(yekbar.WorkerMinute{Worker: "r1", State: minutes.Running, StartedAt: started, Applied: 10})
+		save(storage.WorkerMinute{Consumer: "c", Worker: "w1", Release: "v1", State: minutes.Running, StartedAt: started, Applied: 60, HasLag: true, Lag: 1500 * time.Millisecond})
+		save(storage.WorkerMinute{Consumer: "c", Worker: "w2", Release: "v2", State: minutes.Unhealthy, StartedAt: now, Problems: []string{"handlers are stuck"}})
+		save(storage.WorkerMinute{Consumer: "back", Worker: "w3", State: minutes.Stopped, StartedAt: started})
+		save(storage.WorkerMinute{Worker: "r1", State: minutes.Running, StartedAt: started, Applied: 10})
 
 		b.want(b.status(""), "WORKERS  PER MIN   LAG  CONSUMER", "-        -     -  back", "-        -     -  old",
 			"2      120  1.5s  c (v1, v2)  1 UNHEALTHY: handlers are stuck", "relays: 20 sent and 0 failed per minute")
@@ -55,7 +56,7 @@ func TestStatusShowsFiguresAndInventsNone(t *testing.T) {
 func TestStatusNamesTheSlowTenantsOfRunningWorkers(t *testing.T) {
 	b, now := newBench(t), time.Now()
 	save := func(worker, state, tenants string) {
-		b.want(b.store.SaveMinutes(t.Context(), []yekbar.WorkerMinute{{
+		b.want(b.store.SaveMinutes(t.Context(), []storage.WorkerMinute{{
 			Consumer: "c", Worker: worker, State: state, Setup: `{"slow_tenants": ` + tenants + `}`,
 			Width: minutes.Wide, Minute: now.Truncate(minutes.Wide), StartedAt: now, SeenAt: now, StateAt: now,
 		}}))

@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
@@ -160,7 +161,7 @@ func (q Queue) act(ctx context.Context, action string, position int64, by yekbar
 		if err == nil && !found {
 			err = outbox.ErrNoRow
 		}
-		if want := yekbar.WantedVersion(ctx); err == nil && want != "" {
+		if want := storage.WantedVersion(ctx); err == nil && want != "" {
 			err = t.checkVersion(position, key, want)
 		}
 		if err != nil {

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -24,7 +24,7 @@ type discardEntry struct {
 }
 
 // Discarded lists the discarded messages that can be restored, newest first.
-func (r Reporter) Discarded(ctx context.Context, consumer string, limit int) (hs []*yekbar.Head, err error) {
+func (r Reporter) Discarded(ctx context.Context, consumer string, limit int) (hs []*storage.Head, err error) {
 	defer func() {
 		if err != nil {
 			hs, err = nil, fmt.Errorf("sqlstore: list the discarded messages of consumer %q: %w", consumer, err)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -34,7 +35,7 @@ func TestTheNextTailFitsTheErrorsOfAPage(t *testing.T) {
 	for n := range longestTail {
 		text := strings.Repeat(`a"`, n)
 		column := []byte(schema.EncodeErrors([]string{"earlier", text}))
-		tail := tailFor([]*yekbar.Head{{}, {HeldMessage: yekbar.HeldMessage{Errors: []string{text}}}})
+		tail := tailFor([]*storage.Head{{}, {HeldMessage: yekbar.HeldMessage{Errors: []string{text}}}})
 		if tail < longestTail { // otherwise the whole column may be needed
 			column = column[max(0, len(column)-tail):]
 		}

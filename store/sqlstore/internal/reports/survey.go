@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/gather"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -39,7 +40,7 @@ func (r Reporter) ListConsumers(ctx context.Context) ([]yekbar.ConsumerStatus, e
 }
 
 // Heads lists held messages without their content, newest first.
-func (r Reporter) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[*yekbar.Head, error] {
+func (r Reporter) Heads(ctx context.Context, f storage.HeadFilter) iter.Seq2[*storage.Head, error] {
 	page, tail := query.HeadPage, firstTail
 	f.Brief = f.Brief || f.NoErrors || f.OnlyCause
 	if f.Brief && f.State == yekbar.StateDead {
@@ -47,7 +48,7 @@ func (r Reporter) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[*yek
 	} else if f.Brief {
 		page = briefHeadPage
 	}
-	return query.Pages(f.Limit, page, func(n int) ([]*yekbar.Head, error) {
+	return query.Pages(f.Limit, page, func(n int) ([]*storage.Head, error) {
 		hs, err := r.headPage(ctx, f, n, tail)
 		if err != nil {
 			return nil, fmt.Errorf("sqlstore: list the held messages: %w", err)
@@ -61,7 +62,7 @@ func (r Reporter) Heads(ctx context.Context, f yekbar.HeadFilter) iter.Seq2[*yek
 }
 
 // tailFor returns the tail for the page after hs, whose errors are likely to be similar.
-func tailFor(hs []*yekbar.Head) int {
+func tailFor(hs []*storage.Head) int {
 	longest := ""
 	for _, h := range hs {
 		if len(h.Errors) > 0 && len(h.Errors[0]) > len(longest) {
@@ -72,13 +73,13 @@ func tailFor(hs []*yekbar.Head) int {
 	return min((stored/tailStep+1)*tailStep, longestTail)
 }
 
-func (r Reporter) headPage(ctx context.Context, f yekbar.HeadFilter, n, tail int) (hs []*yekbar.Head, err error) {
+func (r Reporter) headPage(ctx context.Context, f storage.HeadFilter, n, tail int) (hs []*storage.Head, err error) {
 	var (
 		d       = r.sql
-		h       yekbar.Head
+		h       storage.Head
 		at, due query.Instant
 		errors  sql.RawBytes
-		cut     = map[int64]*yekbar.Head{} // their last error is longer than tail
+		cut     = map[int64]*storage.Head{} // their last error is longer than tail
 
 		columns = "h.message_id, h.reason, h.position"
 		dest    = []any{&h.MessageID, &h.Reason, &h.Position}
@@ -129,7 +130,7 @@ func (r Reporter) headPage(ctx context.Context, f yekbar.HeadFilter, n, tail int
 }
 
 // headRows returns the clauses that select the newest n rows of a filter, from FROM on.
-func (r Reporter) headRows(f yekbar.HeadFilter, n int) (text string, args []any) {
+func (r Reporter) headRows(f storage.HeadFilter, n int) (text string, args []any) {
 	d, w, held := r.sql, query.HeldWhere(f.HeldFilter), r.sql.Table(schema.HeldMessages)+" h"
 	if f.State == yekbar.StateDead && f.OrderingKey == "" && !f.Called {
 		newest, args := d.NewestHeld(f.HeldFilter, n)
@@ -154,7 +155,7 @@ func (r Reporter) headRows(f yekbar.HeadFilter, n int) (text string, args []any)
 }
 
 // readLastErrors sets the last error of heads, by their positions.
-func (r Reporter) readLastErrors(ctx context.Context, heads map[int64]*yekbar.Head) error {
+func (r Reporter) readLastErrors(ctx context.Context, heads map[int64]*storage.Head) error {
 	var positions []int64
 	for position := range heads {
 		positions = append(positions, position)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -20,7 +21,7 @@ type tallyFilter struct {
 
 // Tally counts held messages. Only the first sample of them are counted by reason. If dueAfter
 // is not zero, the caller knows that none of them is due until then.
-func (r Reporter) Tally(ctx context.Context, held yekbar.HeldFilter, dueAfter time.Time, sample int) (yekbar.Tally, error) {
+func (r Reporter) Tally(ctx context.Context, held yekbar.HeldFilter, dueAfter time.Time, sample int) (storage.Tally, error) {
 	f := tallyFilter{held, dueAfter}
 	first := f
 	first.Limit = min(f.Limit, sample)
@@ -31,15 +32,15 @@ func (r Reporter) Tally(ctx context.Context, held yekbar.HeldFilter, dueAfter ti
 		err = r.db.Read(ctx, query.Into(&t.Count), "SELECT COUNT(*) FROM "+from, args...)
 	}
 	if err != nil {
-		return yekbar.Tally{}, fmt.Errorf("sqlstore: count the %s messages of consumer %q: %w", f.State, f.Consumer, err)
+		return storage.Tally{}, fmt.Errorf("sqlstore: count the %s messages of consumer %q: %w", f.State, f.Consumer, err)
 	}
 	return t, nil
 }
 
 // tallyEach counts the messages of each filter by reason. Filters that differ only in their
 // arguments, as those of a process's workers do, share a statement.
-func (r Reporter) tallyEach(ctx context.Context, filters []tallyFilter) ([]yekbar.Tally, error) {
-	tallies := make([]yekbar.Tally, len(filters))
+func (r Reporter) tallyEach(ctx context.Context, filters []tallyFilter) ([]storage.Tally, error) {
+	tallies := make([]storage.Tally, len(filters))
 	argsByText := map[string][][]any{}
 	for place, f := range filters {
 		tallies[place].Reasons = map[string]int64{}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
@@ -111,7 +112,7 @@ func openSQLite(ctx context.Context, t *testing.T) error {
 }
 
 func tryStore[Tx any](ctx context.Context, t *testing.T, store yekbar.Store[Tx]) error {
-	if err := store.(yekbar.Migrator).Migrate(ctx); err != nil {
+	if err := store.(storage.Migrator).Migrate(ctx); err != nil {
 		return err
 	}
 	wantAppliedOnce(t, store)
