@@ -54,11 +54,11 @@ func (a *attempt) sortByKey(fresh []int) []int {
 
 // handlerCalls calls the handler for the items of one transaction, in the order
 // of sortByKey. If the handler fails for an item, it removes the item from the
-// transaction, provided that the store can do that ([UndoSession]). It also
+// transaction, provided that the store can do that. It also
 // removes the later items of the same ordering key.
 type handlerCalls struct {
 	attempt *attempt
-	session UndoSession    // nil: nothing can be removed
+	session undoSession    // nil: nothing can be removed
 	blocked map[string]int // by ordering key: items behind this position must wait
 }
 
@@ -70,7 +70,7 @@ func newHandlerCalls(a *attempt) handlerCalls {
 	}
 
 	if session, err := a.bind(); err == nil {
-		calls.session, _ = session.(UndoSession)
+		calls.session, _ = session.(undoSession)
 	}
 
 	// A message that already has a claim may be parked and not done. The transaction can't tell, so

@@ -2,18 +2,17 @@ package yekbar
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/yekbar-go/yekbar/internal/run/handling"
 	"github.com/yekbar-go/yekbar/internal/run/mark"
-	"github.com/yekbar-go/yekbar/internal/run/sessions"
 )
 
 // transactStatements returns the transactFunc for a StatementHandler. It asks h for the statements
 // of all messages, before anybody knows which are duplicates. The store then sends the statements
 // together with the claims. The statements of a duplicate have no effect.
-func transactStatements[Tx any](store Store[Tx], s StatementStore, h StatementHandler) transactFunc {
+func transactStatements[Tx any](store Store[Tx], s statementStore, h StatementHandler) transactFunc {
 	return func(ctx context.Context, a *attempt) ([]Claimed, error) {
 		a.started = true
 		statements, err := a.collectStatements(ctx, h)
@@ -31,17 +30,7 @@ func transactStatements[Tx any](store Store[Tx], s StatementStore, h StatementHa
 		transact := transactWith(store, func(ctx context.Context, _ Tx, a *attempt) error {
 			return a.execute(ctx, statements[0])
 		})
-		claimed, err := transact(ctx, a)
-		if !errors.Is(err, ErrUnsupported) {
-			return claimed, err
-		}
-
-		// The store can't run statements in an open transaction, so the message gets only its own
-		// claim. A held claim was rolled back, and processUnder writes it afterwards.
-		if held := a.items[0].held; held != nil {
-			held.claimed = Claimed{}
-		}
-		return s.AttemptStatements(ctx, a.claims, statements)
+		return transact(ctx, a)
 	}
 }
 
@@ -101,16 +90,16 @@ func (a *attempt) needsOpenTx(it *item) bool {
 	return it.held != nil || it.plainKey != "" || a.needsNote(it)
 }
 
-// execute runs statements in the open transaction. It returns ErrUnsupported if the store can't.
+// execute runs statements in the open transaction.
 func (a *attempt) execute(ctx context.Context, statements []Statement) error {
 	session, err := a.bind()
 	if err != nil {
 		return err
 	}
 
-	executor, ok := session.(sessions.Executor[Statement])
+	executor, ok := session.(statementSession)
 	if !ok {
-		return ErrUnsupported
+		return fmt.Errorf("yekbar: a %T can't run statements: %w", session, ErrUnsupported)
 	}
 	return executor.Execute(ctx, statements)
 }

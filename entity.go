@@ -132,3 +132,10 @@ func (e Entity) validate() error {
 	}
 	return nil
 }
+
+// A StoredEntity is the highest version of an entity, as the database has it.
+type StoredEntity struct {
+	Entity
+	MessageID string    // the message that raised the version; "" after a reset
+	At        time.Time // when, by the database's clock; the store sets it
+}

@@ -53,12 +53,9 @@ type BatchResult struct {
 // database's answers to the claims.
 func (c *Consumer[Tx]) setResults(a *attempt, claimed []Claimed) {
 	for i, it := range a.items {
-		switch {
-		case a.removed[i] != nil:
+		if a.removed[i] != nil {
 			c.fail(a.removed[i], it)
-		case len(a.items) > 1 && it.mayReplace(claimed[i]):
-			c.fail(errMustReplace, it)
-		default:
+		} else {
 			c.setResult(it, claimed[i], a.results[i])
 		}
 
@@ -89,8 +86,8 @@ func (c *Consumer[Tx]) setResult(it *item, got Claimed, value []byte) {
 		c.fail(ErrNotHeld, it)
 
 	case it.mayReplace(got):
-		conflict = fmt.Errorf("%w. The claim is that of an ignored message, and the store doesn't follow Claim.Replaces: upgrade the store", it.claim.conflictWith(got, inPayload))
-		it.result = BatchResult{Err: conflict}
+		// The claim of an ignored message stands in the way, and the next attempt can replace it.
+		c.fail(errMustReplace, it)
 
 	case conflict != nil && ignores(it.skip):
 		// Another message has this ID, but an ignored message needs no claim of its own.
@@ -140,7 +137,7 @@ func (it *item) answer() (Result, error) {
 
 	// A duplicate whose result was erased becomes an error only here. An earlier error would hold
 	// up the later messages of its ordering key.
-	if r.Outcome == Duplicate && string(r.Value) == ErasedResult {
+	if r.Outcome == Duplicate && string(r.Value) == messageids.Erased {
 		r.Value = nil
 		return r, Permanent(&ErasedError{Consumer: it.claim.Consumer, MessageID: it.claim.MessageID})
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 // tab sends the form of an action, and returns the address at which the browser then stays.
@@ -104,7 +104,7 @@ func TestTheFormOfAnOutgoingMessageHasAVersion(t *testing.T) {
 	waiting := dead.submit("retry")
 
 	before, after := dead.form("retry").Fields.Get("version"), waiting.form("retry").Fields.Get("version")
-	if before != string(outbox.Dead) || after == before || !strings.Contains(waiting.html, `id="changed"`) {
+	if before != string(outboxtable.Dead) || after == before || !strings.Contains(waiting.html, `id="changed"`) {
 		t.Errorf("the versions are %q and %q, or the page has no notice for a change", before, after)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
@@ -39,9 +40,9 @@ func TestTheOutboxCountsTheMessagesBehindADeadLetter(t *testing.T) {
 	}
 
 	q := l.store.OutboxQueue()
-	first := l.outgoing(outbox.Waiting)[0]
-	first.Lane = must.Get(q.Lease(t.Context(), "test", nil, time.Minute)).Lanes[outbox.LaneOf(&first.Message)]
-	must.Get(q.Settle(t.Context(), []outbox.Settled{{Row: first, Dead: true, Hold: true, Err: "too large"}}, false))
+	first := l.outgoing(outboxtable.Waiting)[0]
+	first.Lane = must.Get(q.Lease(t.Context(), "test", nil, time.Minute)).Lanes[outboxtable.LaneOf(&first.Message)]
+	must.Get(q.Settle(t.Context(), []outboxtable.Settled{{Row: first, Dead: true, Hold: true, Err: "too large"}}, false))
 
 	l.get("outbox").says("Waiting behind a dead letter2")
 }

@@ -16,7 +16,8 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/webform"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 func noArticle(n int) string { return fmt.Sprintf(`take stock: no article "WX-%d"`, n%3) }
@@ -156,7 +157,7 @@ func TestACauseIsRestoredAfterARename(t *testing.T) {
 	l := newLab(t, Config{})
 	l.manyDead(2)
 	l.get("failures").submit("discard").submit("discard")
-	must.Succeed(l, l.store.Register(t.Context(), yekbar.Registration{Consumer: "stock", FormerNames: []string{"inventory"}}))
+	must.Succeed(l, l.store.Register(t.Context(), storage.Registration{Consumer: "stock", FormerNames: []string{"inventory"}}))
 	l.serve(l.store, Config{})
 	l.get("failures?state=discarded").says("2 messages of stock").submit("restore").says("Restored: 2 messages")
 }
@@ -252,7 +253,7 @@ func TestTheOutboxIsRetried(t *testing.T) {
 		l.undeliverable(yekbar.Message{ID: id, Source: "/shop", Topic: "topic-" + id}, "too large")
 	}
 	l.get("./").says("4 messages of the outbox were not sent")
-	rows := l.outgoing(outbox.Dead)
+	rows := l.outgoing(outboxtable.Dead)
 	l.get("outbox?topic=topic-a").submit("retry").says("Retried in the outbox: 1 message")
 	l.get("outbox").submit("retry", "count", "selected", "selected", fmt.Sprint(rows[1].Position)).says("1 message")
 	l.get(href("message", "id", "/shop c", "position", rows[2].Position)).submit("discard").says("Discarded from the outbox")

@@ -48,7 +48,7 @@ func TestALongReadTimeoutAlsoHoldsForTheChecks(t *testing.T) {
 func TestAWorkersWarningShowsOnItsPageAndInTheOverview(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, Config{})
-		err := errors.Join(l.store.Register(t.Context(), yekbar.Registration{Consumer: "stock"}), l.store.SaveMinutes(t.Context(), []storage.WorkerMinute{{
+		err := errors.Join(l.store.Register(t.Context(), storage.Registration{Consumer: "stock"}), l.store.SaveMinutes(t.Context(), []storage.WorkerMinute{{
 			Width: 10 * time.Minute, Minute: time.Now(), SeenAt: time.Now(), Consumer: "stock", Worker: "w", Kind: "worker", State: "running",
 			Warnings: []yekbar.Warning{{Text: "it forgets", Mend: "remind it"}},
 		}}))
@@ -65,7 +65,7 @@ func TestTheChecksFollowAChangeAtOnce(t *testing.T) {
 	for name, resolve := range map[string]func(*lab){
 		"in the console": func(l *lab) { l.get("message?id=a").submit("done") },
 		"by a command": func(l *lab) {
-			must.Succeed(l, l.store.Discard(l.Context(), "charge-card", "a", yekbar.Actor{Name: "ada", Reason: "not needed"}))
+			must.Succeed(l, l.store.Discard(l.Context(), "charge-card", "a", storage.AnyVersion, yekbar.Actor{Name: "ada", Reason: "not needed"}))
 			later(usual.shared)
 		},
 	} {
@@ -90,7 +90,7 @@ func TestTheChecksFollowAPauseThatEndsByItself(t *testing.T) {
 		l.pausesItself()
 		l.get("checks").says("has paused itself")
 
-		must.Succeed(l, l.store.ClearAttempts(t.Context(), "inventory", yekbar.SelfPauseID))
+		must.Succeed(l, l.store.ClearAttempts(t.Context(), "inventory", storage.SelfPauseID))
 		later(usual.shared)
 		l.get("./").lacks("has paused itself")
 	})

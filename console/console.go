@@ -67,7 +67,7 @@ import (
 //   - Unclear: a held message that may have taken effect.
 
 // New returns the console of a store. It doesn't connect. The store must be a
-// [github.com/yekbar-go/yekbar.OperatorStore], as all of Yekbar's own are.
+// [github.com/yekbar-go/storage.Backend], as all of Yekbar's own are.
 //
 // Mount the handler under any path that ends with a slash. It looks only at the last
 // segment of a path, and all its links are relative.

@@ -15,15 +15,17 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/webform"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 func TestNewReportsAllProblems(t *testing.T) {
 	_, err := New(struct{}{}, Config{TraceURL: "javascript:alert({id})", ShowFields: []string{""}, ReadTimeout: -1})
-	for _, want := range []string{"doesn't support operators", "Config.User", "Config.TraceURL", "Config.ShowFields", "Config.ReadTimeout"} {
+	for _, want := range []string{"is no store", "Config.User", "Config.TraceURL", "Config.ShowFields", "Config.ReadTimeout"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v doesn't say %q", err, want)
 		}
@@ -96,36 +98,48 @@ func TestListsHavePages(t *testing.T) {
 	}
 }
 
-// basic is a store with nothing but yekbar.OperatorStore. before runs ahead of its reads.
-type basic struct {
-	yekbar.OperatorStore
+// A watchedStore calls before ahead of its reads of consumers and held messages.
+type watchedStore struct {
+	*memtest.Store
 	before func(ctx context.Context, what string) error
 }
 
-func (s basic) Consumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {
+func (s watchedStore) Consumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {
 	if err := s.before(ctx, "consumers"); err != nil {
 		return nil, err
 	}
-	return s.OperatorStore.Consumers(ctx)
+	return s.Store.Consumers(ctx)
 }
 
-func (s basic) Held(ctx context.Context, f yekbar.HeldFilter) iter.Seq2[*yekbar.HeldMessage, error] {
+func (s watchedStore) ListConsumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {
+	if err := s.before(ctx, "consumers"); err != nil {
+		return nil, err
+	}
+	return s.Store.ListConsumers(ctx)
+}
+
+func (s watchedStore) Held(ctx context.Context, f yekbar.HeldFilter) iter.Seq2[*yekbar.HeldMessage, error] {
 	if err := s.before(ctx, "held"); err != nil {
 		return func(yield func(*yekbar.HeldMessage, error) bool) { yield(nil, err) }
 	}
-	return s.OperatorStore.Held(ctx, f)
+	return s.Store.Held(ctx, f)
+}
+
+func (s watchedStore) Heads(ctx context.Context, f storage.HeadFilter) iter.Seq2[*storage.Head, error] {
+	if err := s.before(ctx, "held"); err != nil {
+		return func(yield func(*storage.Head, error) bool) { yield(nil, err) }
+	}
+	return s.Store.Heads(ctx, f)
+}
+
+func (s watchedStore) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (storage.Tally, error) {
+	if err := s.before(ctx, "held"); err != nil {
+		return storage.Tally{}, err
+	}
+	return s.Store.Tally(ctx, f, sample)
 }
 
 func noChecks(context.Context) []Finding { return nil }
-
-func TestAStoreWithOnlyTheOperatorsInterfaceWorks(t *testing.T) {
-	l := newLab(t, Config{})
-	l.manyDead(12)
-	l.serve(basic{l.store, func(context.Context, string) error { return nil }}, Config{})
-	l.get("./").says("12 messages are dead", "This store doesn’t support it")
-	l.get("message?id=order-1").says("inventory has not applied it")
-	l.get("failures").says("can’t be stopped").submit("replay").says("Replayed: 10 messages")
-}
 
 func TestADatabaseThatIsDownNeverLooksLikeZero(t *testing.T) {
 	for name, fault := range map[string]func(context.Context) error{
@@ -139,7 +153,7 @@ func TestADatabaseThatIsDownNeverLooksLikeZero(t *testing.T) {
 			form := l.get("failures").form("replay")
 			var down atomic.Bool
 			down.Store(true)
-			l.serve(basic{l.store, func(ctx context.Context, _ string) error {
+			l.serve(watchedStore{l.store, func(ctx context.Context, _ string) error {
 				if down.Load() {
 					return fault(ctx)
 				}
@@ -166,7 +180,7 @@ func TestADatabaseThatIsDownNeverLooksLikeZero(t *testing.T) {
 func TestASlowReadHasItsTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, Config{})
-		slow := basic{l.store, func(ctx context.Context, _ string) error {
+		slow := watchedStore{l.store, func(ctx context.Context, _ string) error {
 			wait.For(ctx, 3*time.Second)
 			return ctx.Err()
 		}}
@@ -199,7 +213,7 @@ func TestViewersShareResultsAndTwoConnections(t *testing.T) {
 			}
 			return nil
 		}
-		l.serve(basic{l.store, use}, Config{Checks: func(ctx context.Context) []Finding { _ = use(ctx, "checks"); return nil }})
+		l.serve(watchedStore{l.store, use}, Config{Checks: func(ctx context.Context) []Finding { _ = use(ctx, "checks"); return nil }})
 		look := func(viewers int, address func(int) string) (reads int) {
 			before := summaries
 			var all sync.WaitGroup

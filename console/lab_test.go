@@ -13,8 +13,11 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/webform"
+	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
@@ -32,13 +35,13 @@ var (
 // A lab is a console over a store in memory.
 type lab struct {
 	*testing.T
-	store   *memstore.Store
+	store   *memtest.Store
 	handler http.Handler
 	user    User
 }
 
 func newLab(t *testing.T, c Config) *lab {
-	l := &lab{T: t, store: memstore.New(), user: admin}
+	l := &lab{T: t, store: memtest.New(), user: admin}
 	c.ReadTimeout = time.Minute // the machine may be busy
 	l.serve(l.store, c)
 	return l
@@ -156,7 +159,7 @@ func (l *lab) hold(h yekbar.HeldMessage) {
 	if h.State == yekbar.StateParked {
 		h.Delay = time.Hour
 	}
-	_, err := l.store.Hold(l.Context(), &h)
+	_, err := l.store.Hold(l.Context(), &h, storage.AnyVersion)
 	must.Succeed(l, err)
 }
 
@@ -174,18 +177,18 @@ func (l *lab) park(id, failure string) {
 func (l *lab) pausesItself() {
 	l.Helper()
 	must.Succeed(l, l.store.SavePositions(l.Context(), "inventory", map[string]string{"orders": "1"})) // a sign of life
-	_, err := l.store.AddFailure(l.Context(), "inventory", yekbar.SelfPauseID, "no stock")
+	_, err := l.store.AddFailure(l.Context(), "inventory", storage.SelfPauseID, "no stock")
 	must.Succeed(l, err)
 }
 
 // call holds an effect of charge-card whose call has begun. answer may be nil.
 func (l *lab) call(m yekbar.Message, reason, failure string, answer []byte) {
 	l.Helper()
-	must.Succeed(l, l.store.Register(l.Context(), yekbar.Registration{Consumer: "charge-card", Subscription: effect.Subscription}))
+	must.Succeed(l, l.store.Register(l.Context(), storage.Registration{Consumer: "charge-card", Subscription: effect.Subscription}))
 	m.Header.Add("Idempotency-Key", "key-of-"+m.ID)
 	h := yekbar.HeldMessage{Consumer: "charge-card", MessageID: m.ID, Message: m, State: yekbar.StateParked, Reason: yekbar.ReasonPlanned}
 	l.hold(h)
-	_, _, err := l.store.BeginCall(l.Context(), h.Consumer, m.ID, 0)
+	_, _, err := l.store.BeginCall(l.Context(), h.Consumer, m.ID, storage.AnyVersion, 0)
 	must.Succeed(l, err)
 	if answer != nil {
 		must.Succeed(l, l.store.SetAnswer(l.Context(), h.Consumer, m.ID, answer))
@@ -210,16 +213,16 @@ func (l *lab) undeliverable(m yekbar.Message, failure string) {
 	must.Succeed(l, err)
 	_, err = q.Wake(l.Context(), leases.Lanes) // a message that was retried is given up, too
 	must.Succeed(l, err)
-	for _, r := range l.outgoing(outbox.Waiting) {
-		r.Lane = leases.Lanes[outbox.LaneOf(&r.Message)]
-		_, err := q.Settle(l.Context(), []outbox.Settled{{Row: r, Dead: true, Err: failure}}, false)
+	for _, r := range l.outgoing(outboxtable.Waiting) {
+		r.Lane = leases.Lanes[outboxtable.LaneOf(&r.Message)]
+		_, err := q.Settle(l.Context(), []outboxtable.Settled{{Row: r, Dead: true, Err: failure}}, false)
 		must.Succeed(l, err)
 	}
 	must.Succeed(l, q.Leave(l.Context(), "test"))
 }
 
-func (l *lab) outgoing(state outbox.State) (all []*outbox.Row) {
-	for r, err := range l.store.OutboxQueue().(outbox.OperatorQueue).Rows(l.Context(), outbox.Filter{State: state}) {
+func (l *lab) outgoing(state outboxtable.State) (all []*outboxtable.Row) {
+	for r, err := range l.store.OutboxQueue().Rows(l.Context(), outboxtable.Filter{State: state}) {
 		must.Succeed(l, err)
 		all = append(all, r)
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/records/errorkind"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 func (v *visit) outboxNeeds(p overviewPage) []need {
@@ -18,7 +18,7 @@ func (v *visit) outboxNeeds(p overviewPage) []need {
 		all = append(all, need{
 			rank: rankDead, Class: "dead", Icon: "mail",
 			Title:  v.t("{0} message of the outbox was not sent|{0} messages of the outbox were not sent", count{stats.Dead, stats.MoreDead}),
-			Text:   v.t("The relay has given up. Repair the cause, then retry.") + v.outboxError(causes, outbox.Dead, ""),
+			Text:   v.t("The relay has given up. Repair the cause, then retry.") + v.outboxError(causes, outboxtable.Dead, ""),
 			button: button{v.s("See the outbox"), href("outbox", "state", "dead")},
 		})
 	}
@@ -54,7 +54,7 @@ func (v *visit) waitingOutboxNeeds(p overviewPage, causes []*operate.Cause) []ne
 		}}
 	}
 
-	if unrouted := v.outboxError(causes, outbox.Waiting, errorkind.Unroutable); unrouted != "" {
+	if unrouted := v.outboxError(causes, outboxtable.Waiting, errorkind.Unroutable); unrouted != "" {
 		return []need{{
 			rank: rankDead, Class: "wait", Icon: "mail",
 			Title:  v.t("Messages of the outbox have no route"),
@@ -68,7 +68,7 @@ func (v *visit) waitingOutboxNeeds(p overviewPage, causes []*operate.Cause) []ne
 		return []need{{
 			rank: rankNotice, Class: "wait", Icon: "mail",
 			Title:  v.t("Messages of the outbox are late"),
-			Text:   v.t("A relay runs, but they have waited for more than five minutes.") + v.outboxError(causes, outbox.Waiting, ""),
+			Text:   v.t("A relay runs, but they have waited for more than five minutes.") + v.outboxError(causes, outboxtable.Waiting, ""),
 			button: toWaiting,
 		}}
 	}
@@ -89,7 +89,7 @@ func (v *visit) outboxCauses(p overviewPage) []*operate.Cause {
 
 // outboxError returns a sentence to append about the most frequent cause in a state, or nothing. It
 // takes only a cause of this kind; "": of any.
-func (v *visit) outboxError(causes []*operate.Cause, state outbox.State, kind errorkind.Kind) template.HTML {
+func (v *visit) outboxError(causes []*operate.Cause, state outboxtable.State, kind errorkind.Kind) template.HTML {
 	for _, c := range causes {
 		hasKind := kind == "" || errorkind.Stored(c.Newest).Kind == kind
 		if c.HeldAs == string(state) && hasKind {

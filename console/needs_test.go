@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/records/losses"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func TestTheOverviewShowsALossAndAChangedSetting(t *testing.T) {
@@ -24,7 +25,7 @@ func TestTheOverviewShowsALossAndAChangedSetting(t *testing.T) {
 
 func TestTheConsoleResumesNoEffectDuringAnAlarm(t *testing.T) {
 	l := newLab(t, Config{})
-	must.Succeed(l, l.store.Register(t.Context(), yekbar.Registration{Consumer: "charge", Subscription: recovery.Effects}))
+	must.Succeed(l, l.store.Register(t.Context(), storage.Registration{Consumer: "charge", Subscription: recovery.Effects}))
 	must.Succeed(l, l.store.SetPaused(t.Context(), "charge", true, yekbar.Actor{Name: "ada", Reason: "to be safe"}))
 	olderTab := l.get("consumer?name=charge")
 	must.Succeed(l, recovery.RaiseAlarm(t.Context(), l.store, "inventory"))

@@ -28,7 +28,7 @@ func (v *visit) functions() template.FuncMap {
 	return template.FuncMap{
 		"t": v.t, "s": v.s, "num": v.num, "duration": v.duration, "age": v.age, "clock": v.clock, "clockAs": v.clockAs,
 		"code": code, "icon": icon, "link": link, "short": short, "causeName": v.causeName, "causeToken": v.causeToken, "fault": v.fault, "reason": v.reason, "slowTenants": v.slowTenants,
-		"href": href, "here": v.here, "command": v.command, "run": operate.Run, "missing": v.missing, "lacking": lacking,
+		"href": href, "here": v.here, "command": v.command, "run": operate.Run, "missing": v.missing,
 		"state": func(name any) template.HTML { return v.state(fmt.Sprint(name)) },
 		"told":  v.told, "reasonBy": v.reasonBy, "checkName": v.checkName, "reasonName": v.reasonName,
 		"target": v.target, "typed": v.typed, "checked": v.checked, "refusal": v.takeRefusal,

@@ -12,10 +12,11 @@ import (
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/webform"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/text/words"
-	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 // fill holds a message of each kind. They have name in their IDs, keys and topics, and data
@@ -48,14 +49,14 @@ func (l *lab) fill(name, data string) func(context.Context) []Finding {
 		out.ID, out.Topic, out.Type, out.Subject, out.OrderingKey, out.Header = "outgoing", "topic", "", "", "", nil
 	}
 	l.undeliverable(out, failure)
-	_, err := l.store.AddFailure(l.Context(), "inventory", yekbar.SelfPauseID, failure)
+	_, err := l.store.AddFailure(l.Context(), "inventory", storage.SelfPauseID, failure)
 	must.Succeed(l, err)
 	_, err = l.store.AddFailure(l.Context(), "inventory", "failing"+name, failure)
-	must.Succeed(l, errors.Join(err, l.store.Register(l.Context(), yekbar.Registration{Consumer: "inventory", Subscription: "nats" + name})))
+	must.Succeed(l, errors.Join(err, l.store.Register(l.Context(), storage.Registration{Consumer: "inventory", Subscription: "nats" + name})))
 	by := yekbar.Actor{Name: "ada" + name, Reason: "why" + name}
-	must.Succeed(l, l.store.Discard(l.Context(), "inventory", "discarded"+name, by))
+	must.Succeed(l, l.store.Discard(l.Context(), "inventory", "discarded"+name, storage.AnyVersion, by))
 	l.unknown("dropped" + name)
-	must.Succeed(l, l.store.Discard(l.Context(), "charge-card", "dropped"+name, by))
+	must.Succeed(l, l.store.Discard(l.Context(), "charge-card", "dropped"+name, storage.AnyVersion, by))
 	must.Succeed(l, l.store.SetPaused(l.Context(), "charge-card", true, by))
 	l.serve(l.store, Config{})
 	l.get("failures?held-as=attempts&of=inventory&cause="+regexp.MustCompile(`cause=(\w+)`).FindStringSubmatch(l.get("failures").html)[1]).
@@ -182,7 +183,7 @@ func TestASecretNeverReachesAViewerWithoutTheRight(t *testing.T) {
 }
 
 // noAudit is a store whose audit log takes no more entries.
-type noAudit struct{ *memstore.Store }
+type noAudit struct{ *memtest.Store }
 
 func (noAudit) Record(context.Context, yekbar.AuditEntry) error {
 	return errors.New("the disk is full")

@@ -8,13 +8,13 @@ import (
 	"testing/synctest"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
-	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 // A silentStore gives no answer to the first read of each page, nor to a pause.
 type silentStore struct {
-	*memstore.Store
+	*memtest.Store
 	silent atomic.Bool
 }
 

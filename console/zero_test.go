@@ -16,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -44,7 +45,7 @@ func TestAServiceAtZeroIsMissedOnlyWhenWorkIsOverdue(t *testing.T) {
 			must.Get(l.store.Hold(t.Context(), &yekbar.HeldMessage{
 				Consumer: "charge", MessageID: strconv.Itoa(i), State: yekbar.StateParked, Reason: yekbar.ReasonPlanned,
 				Delay: delay, Ordered: true, Message: yekbar.Message{OrderingKey: "ada"},
-			}))
+			}, storage.AnyVersion))
 		}
 		wait.For(t.Context(), 32*time.Minute)
 		must.Succeed(t, l.store.InTx(t.Context(), func(ctx context.Context, tx *memstore.Tx) error {

@@ -14,17 +14,18 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
 // counting is a store that counts what a worker writes about its effects.
 type counting struct {
-	*memstore.Store
-	leased, started, begun, cleared atomic.Int64
-	down                            atomic.Bool // no start can be recorded
+	*memtest.Store
+	leased, started, begun    atomic.Int64
+	clearedInTx, clearedApart atomic.Int64 // calls of ClearAttempts of a session, and of the store
+	down                      atomic.Bool  // no start can be recorded
 }
 
 func (s *counting) TakeDue(ctx context.Context, consumer string, limit int, lease time.Duration) ([]*yekbar.HeldMessage, error) {
@@ -33,9 +34,9 @@ func (s *counting) TakeDue(ctx context.Context, consumer string, limit int, leas
 	return due, err
 }
 
-func (s *counting) Start(ctx context.Context, consumer, id string, within time.Duration) (yekbar.Attempts, error) {
+func (s *counting) Start(ctx context.Context, consumer, id string, within time.Duration) (storage.Attempts, error) {
 	if s.down.Load() {
-		return yekbar.Attempts{}, yekbar.ErrUnavailable
+		return storage.Attempts{}, yekbar.ErrUnavailable
 	}
 	if strings.HasPrefix(id, "o") { // a worker that begins tries the table with another ID
 		s.started.Add(1)
@@ -43,14 +44,29 @@ func (s *counting) Start(ctx context.Context, consumer, id string, within time.D
 	return s.Store.Start(ctx, consumer, id, within)
 }
 
-func (s *counting) BeginCall(ctx context.Context, consumer, id string, repeat time.Duration) (storage.EffectCalls, bool, error) {
+func (s *counting) BeginCall(ctx context.Context, consumer, id string, version yekbar.Version, repeat time.Duration) (storage.EffectCalls, bool, error) {
 	s.begun.Add(1)
-	return s.Store.BeginCall(ctx, consumer, id, repeat)
+	return s.Store.BeginCall(ctx, consumer, id, version, repeat)
 }
 
 func (s *counting) ClearAttempts(ctx context.Context, consumer, id string) error {
-	s.cleared.Add(1)
+	s.clearedApart.Add(1)
 	return s.Store.ClearAttempts(ctx, consumer, id)
+}
+
+func (s *counting) Bind(tx tx) (yekbar.Session, error) {
+	session, err := storage.Bind(s.Store, tx)
+	return countingSession{session, s}, err
+}
+
+type countingSession struct {
+	storage.Session
+	counts *counting
+}
+
+func (s countingSession) ClearAttempts(ctx context.Context, consumer, id string) error {
+	s.counts.clearedInTx.Add(1)
+	return s.Session.ClearAttempts(ctx, consumer, id)
 }
 
 // A backlog has many planned effects, and a worker with four places. Its first four calls
@@ -148,8 +164,8 @@ func TestEffectsAreTakenAhead(t *testing.T) {
 				}
 				b.pass(2 * time.Minute)
 				b.wantEachCalledOnce()
-				if got := int(s.cleared.Load()); got != len(b.ids) {
-					t.Errorf("a store that wraps another one got %d calls of ClearAttempts, want %d", got, len(b.ids))
+				if inTx, apart := int(s.clearedInTx.Load()), s.clearedApart.Load(); inTx != len(b.ids) || apart != 0 {
+					t.Errorf("attempts were cleared %d times in the effect's transaction, and %d times apart; want %d and 0", inTx, apart, len(b.ids))
 				}
 			})
 		})

@@ -9,11 +9,11 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
-	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 )
 
 // A smallStore has no room for answers.
-type smallStore struct{ *memstore.Store }
+type smallStore struct{ *memtest.Store }
 
 func (smallStore) SetAnswer(context.Context, string, string, []byte) error { return yekbar.ErrTooLarge }
 

@@ -10,23 +10,23 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
 // deadlocking is a store whose BeginCall loses some deadlocks.
 type deadlocking struct {
-	*memstore.Store
+	*memtest.Store
 	left int
 }
 
-func (s *deadlocking) BeginCall(ctx context.Context, consumer, id string, repeat time.Duration) (storage.EffectCalls, bool, error) {
+func (s *deadlocking) BeginCall(ctx context.Context, consumer, id string, version yekbar.Version, repeat time.Duration) (storage.EffectCalls, bool, error) {
 	s.left--
 	if s.left >= 0 {
 		return storage.EffectCalls{}, false, yekbar.ErrTransient
 	}
-	return s.Store.BeginCall(ctx, consumer, id, repeat)
+	return s.Store.BeginCall(ctx, consumer, id, version, repeat)
 }
 
 // Neither unclear calls nor failed records use up the attempts that the ThenFunc needs.

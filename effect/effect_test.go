@@ -14,7 +14,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -29,10 +31,10 @@ var person = yekbar.Actor{Name: "ann", Reason: "test"}
 // them.
 type lab struct {
 	*testing.T
-	store *memstore.Store
+	store *memtest.Store
 }
 
-func newLab(t *testing.T) lab { return lab{t, memstore.New()} }
+func newLab(t *testing.T) lab { return lab{t, memtest.New()} }
 
 func (l lab) effect(do effect.DoFunc, then effect.ThenFunc[tx], c effect.Config) *effect.Effect[tx] {
 	l.Helper()
@@ -262,7 +264,7 @@ func TestCrash(t *testing.T) {
 			l, b := newLab(t), &bank{}
 			e := l.effect(b.charge, put, c.config)
 			l.plan(e, order("o1"))
-			if _, begun, err := l.store.BeginCall(t.Context(), name, "o1", 0); !begun || err != nil {
+			if _, begun, err := l.store.BeginCall(t.Context(), name, "o1", storage.AnyVersion, 0); !begun || err != nil {
 				t.Fatal(begun, err)
 			}
 			l.store.Later(c.after)
@@ -284,16 +286,16 @@ func TestPersonDecides(t *testing.T) {
 		paid   string
 	}{
 		{"replaying alone repeats no call", func(l lab) error {
-			return l.store.ReplayAnyway(l.Context(), name, "o1", nil, person)
+			return l.store.ReplayAnyway(l.Context(), name, "o1", storage.AnyVersion, nil, person)
 		}, 1, 1, yekbar.StateDead, ""},
 		{"it was done", func(l lab) error {
-			return l.store.EffectDone(l.Context(), name, "o1", []byte("seen"), person)
+			return l.store.EffectDone(l.Context(), name, "o1", storage.AnyVersion, []byte("seen"), person)
 		}, 1, 1, yekbar.StateApplied, "seen"},
 		{"again, with the same key", func(l lab) error {
-			return l.store.RepeatEffect(l.Context(), name, "o1", "", person)
+			return l.store.RepeatEffect(l.Context(), name, "o1", storage.AnyVersion, "", person)
 		}, 2, 1, yekbar.StateApplied, "charged card of o1"},
 		{"again, with another key", func(l lab) error {
-			return l.store.RepeatEffect(l.Context(), name, "o1", "another", person)
+			return l.store.RepeatEffect(l.Context(), name, "o1", storage.AnyVersion, "another", person)
 		}, 2, 2, yekbar.StateApplied, "charged card of o1"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -478,7 +480,7 @@ func TestKeyOfYourOwn(t *testing.T) {
 }
 
 func TestNewReportsAllProblems(t *testing.T) {
-	_, err := effect.New(" x", memstore.New(), nil, nil, effect.Config{Repeat: time.Second, Timeout: time.Minute, Consumer: yekbar.Config{Timeout: -1, Entity: yekbar.EntityFromJSON("id", "v"), OrderingKey: yekbar.FromJSON("id"),
+	_, err := effect.New(" x", memtest.New(), nil, nil, effect.Config{Repeat: time.Second, Timeout: time.Minute, Consumer: yekbar.Config{Timeout: -1, Entity: yekbar.EntityFromJSON("id", "v"), OrderingKey: yekbar.FromJSON("id"),
 		CheckTenant: func(context.Context, *yekbar.Message) error { return nil }}})
 	for _, want := range []string{"DoFunc", "CheckTenant", "Repeat", "space", "Timeout is -1ns", "Consumer.Entity", "OrderingKey"} {
 		if err == nil || !strings.Contains(err.Error(), want) {

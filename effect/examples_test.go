@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -33,7 +34,7 @@ func perform(store *memstore.Store, e *effect.Effect[*memstore.Tx]) {
 	go func() {
 		defer stop()
 		for wait.For(ctx, time.Millisecond) {
-			if status, err := store.CountHeld(ctx, e.Name()); err != nil || status.Parked == 0 {
+			if status, err := whole.Backend(store).CountHeld(ctx, e.Name()); err != nil || status.Parked == 0 {
 				return
 			}
 		}

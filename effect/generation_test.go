@@ -17,10 +17,10 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
-	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 // A till takes orders as requests and as messages. It adds a message to the outbox, plans a
@@ -36,7 +36,7 @@ type till struct {
 	log      strings.Builder
 }
 
-func newTill(t *testing.T, store *memstore.Store) *till {
+func newTill(t *testing.T, store *memtest.Store) *till {
 	s := &till{lab: lab{t, store}}
 	charges := s.effect((&bank{}).charge, nil, effect.Config{Consumer: yekbar.Config{Logger: slog.New(slog.NewTextHandler(&s.log, nil))}})
 	box, boxErr := outbox.New(store, outbox.Config{})
@@ -48,7 +48,7 @@ func newTill(t *testing.T, store *memstore.Store) *till {
 		}
 		err = errors.Join(err, box.Add(ctx, tx, after))
 		session, _ := store.Bind(tx)
-		installation, _ := session.(storage.EffectSession).Installation(ctx)
+		installation, _ := session.(storage.Session).Installation(ctx)
 		cause, _ := yekbar.CauseFrom(ctx)
 		s.identity = cause.MessageID
 		s.ids, s.first = []string{before.ID, charge.ID, after.ID}, messageids.Derive(installation, cause.Consumer, cause.MessageID, "effect", name, "", "", "0")
@@ -110,7 +110,7 @@ func TestAPrunedMessageGetsOtherIDs(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s, seen := newTill(t, memstore.New()), map[string]bool{}
+				s, seen := newTill(t, memtest.New()), map[string]bool{}
 				s.pass(25 * time.Hour) // there is a watermark from the start
 				for n, body := range []string{"10", "10", "99"} {
 					standby := newTill(t, s.store.Backup())
@@ -141,7 +141,7 @@ func TestAPrunedMessageGetsOtherIDs(t *testing.T) {
 // A claim that a person has deleted was not pruned. Its charge is not made again.
 func TestAForgottenMessageKeepsItsIDs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newTill(t, memstore.New())
+		s := newTill(t, memtest.New())
 		s.pass(25 * time.Hour)
 		for consumer, order := range map[string]func(string) []string{"shop": s.request, "orders": s.message} {
 			ids := order("10")
@@ -160,7 +160,7 @@ func TestAForgottenMessageKeepsItsIDs(t *testing.T) {
 // The marks of keys are pruned too.
 func TestMarksOfKeysArePruned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newTill(t, memstore.New())
+		s := newTill(t, memtest.New())
 		s.noCharge = true
 		ids := s.request("10")
 		s.pass(32 * 24 * time.Hour)

@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -40,7 +41,10 @@ func interruptedBy(remove func(context.Context, string, string, yekbar.Actor) er
 func TestTheAnswerToADroppedEffectIsLoggedAndKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, b := newLab(t), &bank{}
-		e := l.effect(interruptedBy(l.store.Discard, b), put, effect.Config{})
+		discard := func(ctx context.Context, consumer, id string, by yekbar.Actor) error {
+			return l.store.Discard(ctx, consumer, id, storage.AnyVersion, by)
+		}
+		e := l.effect(interruptedBy(discard, b), put, effect.Config{})
 		l.plan(e, order("o1"))
 
 		log := l.runLogged(e)

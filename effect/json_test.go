@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func TestAnAnswerOfAnotherTypeCausesNoSecondCall(t *testing.T) {
@@ -17,7 +18,7 @@ func TestAnAnswerOfAnotherTypeCausesNoSecondCall(t *testing.T) {
 	l.run(wrong, "1", "no-JSON")
 	l.wantState("1", yekbar.StateDead, yekbar.ReasonPermanent)
 	l.wantState("no-JSON", yekbar.StateDead, yekbar.ReasonPermanent)
-	if err := l.store.Replay(t.Context(), name, "1", nil, person); err != nil {
+	if err := l.store.Replay(t.Context(), name, "1", storage.AnyVersion, nil, person); err != nil {
 		t.Fatal(err)
 	}
 	l.run(l.effect(do, effect.ThenJSON(func(ctx context.Context, tx tx, c *effect.Call, _ charge, answer string) error {

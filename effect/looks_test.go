@@ -13,16 +13,16 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/headstart"
-	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
 // A lookLab has an effect whose calls take 200 ms of virtual time. A message's subject is its tenant.
 type lookLab struct {
 	lab
-	*memstore.Store
+	*memtest.Store
 	charge *effect.Effect[tx]
 	looks  atomic.Int32
 

@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -49,7 +50,7 @@ func TestARefundWaitsWhileItsChargeIsUnknown(t *testing.T) {
 		l.wantState("other", yekbar.StateApplied, "")
 		b.wantCalls(t, 2, 2)
 
-		must.Succeed(t, l.store.EffectDone(t.Context(), name, "charge", []byte("charged"), person))
+		must.Succeed(t, l.store.EffectDone(t.Context(), name, "charge", storage.AnyVersion, []byte("charged"), person))
 		l.runFor(time.Minute, e, worker.Config{})
 		l.wantState("refund", yekbar.StateApplied, "")
 		b.wantCalls(t, 3, 3)

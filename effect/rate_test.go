@@ -17,18 +17,17 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
-	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
 // A rateLab has three workers in virtual time. One failed attempt makes an effect dead.
 type rateLab struct {
 	lab
-	*memstore.Store
+	*memtest.Store
 	worker         worker.Config
 	key            string // the ordering key of all effects
 	leases, starts atomic.Int32
@@ -59,7 +58,7 @@ func (l *rateLab) TakeDue(ctx context.Context, consumer string, limit int, lease
 	return hs, err
 }
 
-func (l *rateLab) RenewLease(ctx context.Context, lease abilities.Lease, d time.Duration) (time.Time, error) {
+func (l *rateLab) RenewLease(ctx context.Context, lease storage.Lease, d time.Duration) (time.Time, error) {
 	due, err := l.store.RenewLease(ctx, lease, d)
 	l.leasedUntil.Store(lease.MessageID, due)
 	return due, err
@@ -78,7 +77,7 @@ func (l *rateLab) ReadRate(ctx context.Context, consumer string) (storage.Effect
 	return l.store.ReadRate(ctx, consumer)
 }
 
-func (l *rateLab) Start(ctx context.Context, consumer, id string, within time.Duration) (yekbar.Attempts, error) {
+func (l *rateLab) Start(ctx context.Context, consumer, id string, within time.Duration) (storage.Attempts, error) {
 	if l.state(id) != "" { // otherwise it is the record of a self-pause
 		l.starts.Add(1)
 	}
@@ -300,7 +299,7 @@ func TestWhichRetryAfterConcernsAllCalls(t *testing.T) {
 
 func TestWrongRates(t *testing.T) {
 	for _, rate := range []float64{-1, 1e-9, float64(time.Second), math.NaN(), math.Inf(1)} {
-		if _, err := effect.New(name, memstore.New(), (&bank{}).charge, nil, effect.Config{Rate: rate}); err == nil || !strings.Contains(err.Error(), "Config.Rate") {
+		if _, err := effect.New(name, memtest.New(), (&bank{}).charge, nil, effect.Config{Rate: rate}); err == nil || !strings.Contains(err.Error(), "Config.Rate") {
 			t.Errorf("%v: %v", rate, err)
 		}
 	}

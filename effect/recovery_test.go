@@ -13,10 +13,10 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
-	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
-	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -24,7 +24,7 @@ import (
 
 // A pod is the store of one process. While it is frozen, its writes wait.
 type pod struct {
-	*memstore.Store
+	*memtest.Store
 	thaw     atomic.Int64 // Unix time
 	renewals atomic.Int64
 }
@@ -36,15 +36,15 @@ func (p *pod) TakeDue(ctx context.Context, consumer string, limit int, lease tim
 	return p.Store.TakeDue(ctx, consumer, limit, lease)
 }
 
-func (p *pod) RenewLease(ctx context.Context, l abilities.Lease, d time.Duration) (time.Time, error) {
+func (p *pod) RenewLease(ctx context.Context, l storage.Lease, d time.Duration) (time.Time, error) {
 	p.awaitThaw()
 	p.renewals.Add(1)
 	return p.Store.RenewLease(ctx, l, d)
 }
 
-func (p *pod) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
+func (p *pod) Hold(ctx context.Context, h *yekbar.HeldMessage, version yekbar.Version) (bool, error) {
 	p.awaitThaw()
-	return p.Store.Hold(ctx, h)
+	return p.Store.Hold(ctx, h, version)
 }
 
 func inLab(t *testing.T, name string, test func(lab)) {

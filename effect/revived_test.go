@@ -12,15 +12,16 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
-	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
 type flakyReads struct {
-	*memstore.Store
+	*memtest.Store
 	failures atomic.Int32 // so many reads of a claim fail
 }
 
@@ -47,7 +48,7 @@ func surviveRestore(l lab, after time.Duration, failures int32) {
 	b, store := &bank{}, &flakyReads{Store: l.store}
 	e, err := effect.New(name, store, b.charge, put, effect.Config{})
 	must.Succeed(l, err)
-	must.Succeed(l, store.Register(l.Context(), yekbar.Registration{Consumer: name, Subscription: effect.Subscription}))
+	must.Succeed(l, store.Register(l.Context(), storage.Registration{Consumer: name, Subscription: effect.Subscription}))
 	l.plan(e, order("o1"), order("o2"), order("o3"))
 	backup := store.Backup()
 	w, err := e.Worker(worker.Config{Logger: slog.New(slog.DiscardHandler)})

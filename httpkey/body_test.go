@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -200,7 +201,7 @@ func TestTheFilesOfMiddlewareStay(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = r.MultipartForm.RemoveAll() })
 	r.Body = io.NopCloser(strings.NewReader(body))
-	h, err := httpkey.New("shop", memstore.New(), func(http.ResponseWriter, *http.Request, *memstore.Tx) error { return nil },
+	h, err := httpkey.New("shop", memtest.New(), func(http.ResponseWriter, *http.Request, *memstore.Tx) error { return nil },
 		httpkey.Config{Caller: httpkey.Anyone, Optional: true})
 	if err != nil {
 		t.Fatal(err)

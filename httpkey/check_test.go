@@ -13,13 +13,14 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 // A hesitantStore's first check takes as long as first, and each later one 200 ms.
 type hesitantStore struct {
-	*memstore.Store
+	*memtest.Store
 	first  time.Duration
 	checks atomic.Int32
 }
@@ -46,7 +47,7 @@ func TestFirstRequestsRecoverFromASlowCheck(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				store := &hesitantStore{Store: memstore.New(), first: c.first}
+				store := &hesitantStore{Store: memtest.New(), first: c.first}
 				h, err := httpkey.New("orders", store, func(w http.ResponseWriter, _ *http.Request, _ *memstore.Tx) error {
 					w.WriteHeader(http.StatusCreated)
 					return nil

@@ -11,12 +11,12 @@ import (
 	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/run/bodylimit"
 	"github.com/yekbar-go/yekbar/internal/run/hang"
 	"github.com/yekbar-go/yekbar/internal/run/mark"
 	"github.com/yekbar-go/yekbar/internal/run/standstill"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // A HandlerFunc makes the change that a request asks for, with statements in tx,
@@ -39,7 +39,7 @@ type HandlerFunc[Tx any] func(w http.ResponseWriter, r *http.Request, tx Tx) err
 type Handler[Tx any] struct {
 	consumer *yekbar.Consumer[Tx]
 	store    yekbar.Store[Tx]
-	can      *abilities.Set
+	backend  storage.Backend
 	serve    HandlerFunc[Tx]
 	config   Config
 	routes   routes
@@ -63,8 +63,9 @@ func New[Tx any](name string, s yekbar.Store[Tx], serve HandlerFunc[Tx], c Confi
 		problems = errors.Join(problems, errors.New("yekbar/httpkey: the HandlerFunc is nil"))
 	}
 	c = c.withDefaults()
-	h := &Handler[Tx]{store: s, can: abilities.Of(s), serve: serve, config: c}
-	consumer, err := yekbar.NewResultConsumer(name, withLine(s, h.can), h.call, yekbar.Config{
+	backend, _ := storage.Of(s) // the consumer reports this error
+	h := &Handler[Tx]{store: s, backend: backend, serve: serve, config: c}
+	consumer, err := yekbar.NewResultConsumer(name, withLine(s, h.backend), h.call, yekbar.Config{
 		Scope: callerOf, Fingerprint: fingerprint,
 		Timeout: c.Timeout, ClaimWait: c.ClaimWait, Retention: c.Retention, Observer: c.Observer,
 		Logger: c.Logger,
@@ -74,8 +75,8 @@ func New[Tx any](name string, s yekbar.Store[Tx], serve HandlerFunc[Tx], c Confi
 	}
 	h.consumer = consumer
 	h.bodies.Max = c.totalBodyBytes()
-	h.routes = routes{can: h.can, name: name, retention: c.Retention, timeout: consumer.Timeout(), turn: make(chan struct{}, 1)}
-	h.figures.init(name, h.can, c, h.Warnings)
+	h.routes = routes{backend: h.backend, name: name, retention: c.Retention, timeout: consumer.Timeout(), turn: make(chan struct{}, 1)}
+	h.figures.init(name, h.backend, c, h.Warnings)
 	return h, nil
 }
 

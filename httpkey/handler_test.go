@@ -13,6 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -436,7 +437,7 @@ func TestAFunctionThatCommits(t *testing.T) {
 }
 
 // An escapingStore reports that each function left its transaction.
-type escapingStore struct{ *memstore.Store }
+type escapingStore struct{ *memtest.Store }
 
 func (s escapingStore) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(context.Context, *memstore.Tx, []int) error) ([]yekbar.Claimed, error) {
 	got, err := s.Store.Attempt(ctx, claims, fn)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -25,7 +26,7 @@ func userOf(r *http.Request) string { return r.Header.Get("User") }
 // A shop is a server with two routes, whose function a test can replace.
 type shop struct {
 	*testing.T
-	store  *memstore.Store
+	store  *memtest.Store
 	server *httptest.Server
 	serve  memFunc
 	calls  atomic.Int32
@@ -36,7 +37,7 @@ type shop struct {
 // "order" and the number of the call, and answers 201.
 func newShop(t *testing.T, c httpkey.Config) *shop {
 	t.Helper()
-	s := &shop{T: t, store: memstore.New(), serve: func(w http.ResponseWriter, _ *http.Request, _ *memstore.Tx) error {
+	s := &shop{T: t, store: memtest.New(), serve: func(w http.ResponseWriter, _ *http.Request, _ *memstore.Tx) error {
 		w.WriteHeader(http.StatusCreated)
 		return nil
 	}}

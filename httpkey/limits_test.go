@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
@@ -62,7 +63,7 @@ func (p part) send(t *testing.T, n int) (got *httptest.ResponseRecorder, log str
 	var want *httptest.ResponseRecorder
 	var logged strings.Builder
 	var own uint64 // allocated by the function
-	store := memstore.New()
+	store := memtest.New()
 	h, err := httpkey.New("shop", store, func(w http.ResponseWriter, _ *http.Request, tx *memstore.Tx) error {
 		own += testrun.Allocated(func() { maps.Copy(w.Header(), want.Header()) })
 		_, _ = w.Write(want.Body.Bytes())

@@ -8,10 +8,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/run/patience"
 	"github.com/yekbar-go/yekbar/internal/run/weakmap"
-	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // Requests wait for a connection in a line of their own, and not in the pool. The pool's line has
@@ -28,25 +27,20 @@ var lines weakmap.Map[line]
 // another copy of the request, and its wait counts as the consumer's wait for a connection.
 type queuedStore[Tx any] struct {
 	yekbar.Store[Tx]
-	pool      abilities.PoolStore
+	pool      storage.Backend
 	oneWriter bool
 }
 
-// withLine returns s with a line, if s has a pool.
-func withLine[Tx any](s yekbar.Store[Tx], can *abilities.Set) yekbar.Store[Tx] {
-	if can.Pool == nil {
+// withLine returns s with a line. backend is that of s, or nil if s is no store.
+func withLine[Tx any](s yekbar.Store[Tx], backend storage.Backend) yekbar.Store[Tx] {
+	if backend == nil {
 		return s
 	}
-
-	q := &queuedStore[Tx]{Store: s, pool: can.Pool}
-	if can.SQL != nil {
-		_, dialect, _ := can.SQL.Database()
-		q.oneWriter = dialect == schema.SQLite
-	}
-	return q
+	return &queuedStore[Tx]{Store: s, pool: backend, oneWriter: storage.HasOneWriter(backend)}
 }
 
-// Unwrap returns the store, for yekbar.Find.
+// Unwrap returns the store itself. The embedded method would skip it, and so hide the methods of a
+// wrapper from yekbar.Find.
 func (s *queuedStore[Tx]) Unwrap() any { return s.Store }
 
 // Attempt implements yekbar.Store.
@@ -69,7 +63,7 @@ func (s *queuedStore[Tx]) Attempt(ctx context.Context, claims []yekbar.Claim, fn
 
 	return s.Store.Attempt(ctx, claims, func(ctx context.Context, tx Tx, fresh []int) error {
 		// A function that is stuck must not keep its turn, because the pool may get its connection back.
-		// Not every store calls Connected, whose context ends after Config.Timeout.
+		// This context ends after Config.Timeout.
 		ctx = yekbar.Connected(ctx)
 		stop := context.AfterFunc(ctx, leave)
 		defer stop()

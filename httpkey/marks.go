@@ -8,6 +8,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/parts/generation"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // Effects and messages of the outbox get IDs that are derived from the request's key. Other
@@ -39,7 +40,7 @@ func (h *Handler[Tx]) markIfIDsAreDerived(ctx context.Context, tx Tx, x *exchang
 	cause, _ := yekbar.CauseFrom(ctx)
 	memory := messageids.MemoryFrom(ctx)
 	memory.FindGenerationBy(func(ctx context.Context) (int, error) {
-		session, err := h.store.Bind(tx)
+		session, err := storage.Bind(h.store, tx)
 		if err != nil {
 			return 0, err
 		}

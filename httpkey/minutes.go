@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // figures are a Handler's counts for the package minutes. A request has failed if its
@@ -16,9 +16,9 @@ type figures struct {
 	applied, duplicates, failed, died atomic.Int64
 }
 
-func (f *figures) init(name string, can *abilities.Set, c Config, warnings func() []yekbar.Warning) {
+func (f *figures) init(name string, backend storage.Backend, c Config, warnings func() []yekbar.Warning) {
 	f.writer = minutes.New(minutes.Config{
-		Store: can.Minutes, Risks: can.Risks, Off: c.NoMinutes, Kind: minutes.HTTP,
+		Store: backend, Off: c.NoMinutes, Kind: minutes.HTTP,
 		Consumer: name, Release: c.Release, Logger: c.Logger.With("handler", name),
 		Read: func() minutes.Reading {
 			return minutes.Reading{

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -25,9 +26,9 @@ func TestMistakesOfNaiveHandlersAreCaught(t *testing.T) {
 	for _, r := range requirements {
 		t.Run(r.name, func(t *testing.T) {
 			t.Parallel()
-			check := func(open func(*memstore.Store) http.Handler) (err error) {
+			check := func(open func(*memtest.Store) http.Handler) (err error) {
 				synctest.Test(t, func(*testing.T) {
-					s := memstore.New()
+					s := memtest.New()
 					mux := http.NewServeMux()
 					h := open(s)
 					for _, pattern := range []string{"POST /orders", "PUT /orders", "POST /returns"} {
@@ -37,7 +38,7 @@ func TestMistakesOfNaiveHandlersAreCaught(t *testing.T) {
 				})
 				return err
 			}
-			if err := check(func(s *memstore.Store) http.Handler {
+			if err := check(func(s *memtest.Store) http.Handler {
 				h, err := httpkey.New("shop", s, placeOrder, httpkey.Config{Caller: userOf})
 				if err != nil {
 					t.Fatal(err)
@@ -46,8 +47,8 @@ func TestMistakesOfNaiveHandlersAreCaught(t *testing.T) {
 			}); err != nil {
 				t.Errorf("the Handler: %v", err)
 			}
-			naive := func(m mistake) func(*memstore.Store) http.Handler {
-				return func(s *memstore.Store) http.Handler {
+			naive := func(m mistake) func(*memtest.Store) http.Handler {
+				return func(s *memtest.Store) http.Handler {
 					return &naiveHandler{store: s, mistake: m, turn: make(chan struct{}, 1), answers: map[string]*httptest.ResponseRecorder{}, bodies: map[string]string{}}
 				}
 			}
@@ -86,7 +87,7 @@ func placeOrder(w http.ResponseWriter, r *http.Request, tx *memstore.Tx) error {
 // An api is a handler of placeOrder, and its store.
 type api struct {
 	http.Handler
-	store *memstore.Store
+	store *memtest.Store
 }
 
 // send sends a request with the key "k" and returns the answer's status and body.
@@ -174,7 +175,7 @@ var requirements = []requirement{
 
 // A naiveHandler keeps its answers in memory and runs one request at a time.
 type naiveHandler struct {
-	store   *memstore.Store
+	store   *memtest.Store
 	mistake mistake
 	turn    chan struct{} // full while a request runs; synctest's clock stands while a mutex is awaited
 	mu      sync.Mutex    // protects the maps

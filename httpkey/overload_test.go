@@ -17,6 +17,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -30,11 +31,10 @@ const (
 
 // A pooledStore has few connections, and gives them out in the order of the calls, as pgx does.
 type pooledStore struct {
-	yekbar.Store[*memstore.Tx]
+	*memtest.Store
 	inUse chan struct{}
 }
 
-func (s *pooledStore) Unwrap() any      { return s.Store }
 func (s *pooledStore) Pool() (any, int) { return s, cap(s.inUse) }
 
 func (s *pooledStore) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(context.Context, *memstore.Tx, []int) error) ([]yekbar.Claimed, error) {
@@ -66,7 +66,7 @@ type busyShop struct {
 
 // newBusyShop returns a shop whose function takes txTime, or a minute for the key "slow".
 func newBusyShop(t *testing.T, routes int) *busyShop {
-	s := &busyShop{store: &pooledStore{Store: memstore.New(), inUse: make(chan struct{}, connections)}}
+	s := &busyShop{store: &pooledStore{Store: memtest.New(), inUse: make(chan struct{}, connections)}}
 	serve := func(w http.ResponseWriter, r *http.Request, _ *memstore.Tx) error {
 		if r.Header.Get("Idempotency-Key") == "slow" {
 			wait.For(r.Context(), time.Minute)
@@ -230,7 +230,7 @@ func TestRepeatsOfARunningRequestTakeNoTurns(t *testing.T) {
 
 // An unlimitedStore reports a pool, but never runs out of connections. A pool of database/sql gets
 // the connection of a cancelled transaction back, even if its function is stuck.
-type unlimitedStore struct{ *memstore.Store }
+type unlimitedStore struct{ *memtest.Store }
 
 func (s *unlimitedStore) Pool() (any, int) { return s, 1 }
 
@@ -244,7 +244,7 @@ func TestAStuckFunctionLosesItsTurn(t *testing.T) {
 			return nil
 		}
 		c := httpkey.Config{Caller: httpkey.Anyone, Logger: slog.New(slog.DiscardHandler)}
-		s := &busyShop{routes: []http.Handler{must.Get(httpkey.New("shop", &unlimitedStore{memstore.New()}, serve, c))}}
+		s := &busyShop{routes: []http.Handler{must.Get(httpkey.New("shop", &unlimitedStore{memtest.New()}, serve, c))}}
 		defer s.clients.Wait()
 
 		s.clients.Go(func() { s.post("stuck", time.Hour, nil) })

@@ -14,12 +14,14 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 // A failingStore fails each attempt.
 type failingStore struct {
-	*memstore.Store
+	*memtest.Store
 	err error
 }
 
@@ -30,7 +32,7 @@ func (s failingStore) Attempt(ctx context.Context, claims []yekbar.Claim, fn fun
 }
 
 // Hold fails too, as in an outage.
-func (failingStore) Hold(context.Context, *yekbar.HeldMessage) (bool, error) {
+func (failingStore) Hold(context.Context, *yekbar.HeldMessage, yekbar.Version) (bool, error) {
 	return false, yekbar.ErrUnavailable
 }
 
@@ -62,7 +64,7 @@ func TestTheTypeOfAProblemSaysWhatWasChanged(t *testing.T) {
 		{yekbar.ErrCommitUnknown, "commit-unknown", "unknown"},
 		{&yekbar.BoundaryError{What: "COMMIT", Escaped: true}, "partly-committed", "unknown"},
 	} {
-		h, err := httpkey.New("shop", failingStore{memstore.New(), c.err}, func(http.ResponseWriter, *http.Request, *memstore.Tx) error { return nil },
+		h, err := httpkey.New("shop", failingStore{memtest.New(), c.err}, func(http.ResponseWriter, *http.Request, *memstore.Tx) error { return nil },
 			httpkey.Config{Caller: httpkey.Anyone, Optional: true, Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
@@ -84,7 +86,7 @@ func TestTheTypeOfAProblemSaysWhatWasChanged(t *testing.T) {
 func TestARepeatWhoseAnswerWasErasedSaysSo(t *testing.T) {
 	t.Parallel()
 	s, k := newShop(t, httpkey.Config{}), storedByTheRelease[0]
-	s.storeKey(k.messageID, k.fingerprint, yekbar.ErasedResult)
+	s.storeKey(k.messageID, k.fingerprint, messageids.Erased)
 	wantProblem(t, s.post(k.path, "x", "User: "+k.caller, "Idempotency-Key: k").body, "answer-erased", "everything")
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -13,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/gather"
 	"github.com/yekbar-go/yekbar/internal/run/standstill"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
@@ -39,13 +39,10 @@ var (
 // warns while deleting has not caught up for an hour, or for a thirtieth of the retention
 // if that is longer.
 func (h *Handler[Tx]) Run(ctx context.Context) error {
-	if h.can.Retention == nil {
-		return fmt.Errorf("yekbar/httpkey: handler %q: %T can't delete old keys: %w", h.consumer.Name(), h.store, yekbar.ErrUnsupported)
-	}
 	process := standstill.Of(ctx)
 	defer process.Start(h.config.Logger)()
 	defer h.figures.writer.Start(ctx)()
-	defer trail.StartPruning(ctx, h.can.Links, h.config.Logger)()
+	defer trail.StartPruning(ctx, h.backend.Trail(), h.config.Logger)()
 
 	keys, marks := h.newPruners()
 	for {
@@ -72,14 +69,9 @@ func (h *Handler[Tx]) Run(ctx context.Context) error {
 // newPruners returns the pruners of the keys and of the used keys. Each moves both watermarks, so
 // that a long pass through one kind doesn't leave the other behind.
 func (h *Handler[Tx]) newPruners() (keys, marks *prune.Pruner) {
-	store := insistingStore{h.can.Retention, h.can.Resting}
-	var resting prune.RestingStore
-	if store.resting != nil {
-		resting = store
-	}
-
-	keys = &prune.Pruner{Store: store, Resting: resting, Consumer: h.consumer.Name()}
-	marks = &prune.Pruner{Store: store, Resting: resting, Consumer: h.marksName()}
+	store := insistingStore{h.backend}
+	keys = &prune.Pruner{Store: store, Consumer: h.consumer.Name()}
+	marks = &prune.Pruner{Store: store, Consumer: h.marksName()}
 
 	var movedAt time.Time
 	advance := func(ctx context.Context) (mayPrune bool, err error) {
@@ -119,7 +111,7 @@ func (h *Handler[Tx]) newPruners() (keys, marks *prune.Pruner) {
 func (h *Handler[Tx]) retentionOfName(ctx context.Context) (time.Duration, error) {
 	var stored map[string]settings.Settings
 	err := wait.Insist(ctx, func(ctx context.Context) (err error) {
-		stored, _, err = settings.Read(ctx, h.can.Settings)
+		stored, _, err = h.backend.ReadSettings(ctx)
 		return err
 	})
 	if err != nil {
@@ -135,13 +127,12 @@ func (h *Handler[Tx]) retentionOfName(ctx context.Context) (time.Duration, error
 // An insistingStore repeats a request that gets no answer. Otherwise one connection that has gone
 // silent would stop the pruning.
 type insistingStore struct {
-	yekbar.RetentionStore
-	resting prune.RestingStore
+	storage.Backend
 }
 
-func (s insistingStore) Watermark(ctx context.Context, consumer string, retention time.Duration) (w yekbar.Window, err error) {
+func (s insistingStore) Watermark(ctx context.Context, consumer string, retention time.Duration) (w storage.Window, err error) {
 	err = wait.Insist(ctx, func(ctx context.Context) (err error) {
-		w, err = s.RetentionStore.Watermark(ctx, consumer, retention)
+		w, err = s.Backend.Watermark(ctx, consumer, retention)
 		return err
 	})
 	return w, err
@@ -149,7 +140,7 @@ func (s insistingStore) Watermark(ctx context.Context, consumer string, retentio
 
 func (s insistingStore) Prune(ctx context.Context, consumer string, limit int) (n int, more bool, err error) {
 	err = wait.Insist(ctx, func(ctx context.Context) (err error) {
-		n, more, err = s.RetentionStore.Prune(ctx, consumer, limit)
+		n, more, err = s.Backend.Prune(ctx, consumer, limit)
 		return err
 	})
 	return n, more, err
@@ -157,7 +148,7 @@ func (s insistingStore) Prune(ctx context.Context, consumer string, limit int) (
 
 func (s insistingStore) PruneRests(ctx context.Context, consumer string, retention time.Duration) (rests bool, err error) {
 	err = wait.Insist(ctx, func(ctx context.Context) (err error) {
-		rests, err = s.resting.PruneRests(ctx, consumer, retention)
+		rests, err = s.Backend.PruneRests(ctx, consumer, retention)
 		return err
 	})
 	return rests, err

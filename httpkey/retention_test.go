@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -26,7 +27,7 @@ func TestRunDeletesOldKeys(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		calls := 0
-		h, err := httpkey.New("shop", memstore.New(), func(http.ResponseWriter, *http.Request, *memstore.Tx) error {
+		h, err := httpkey.New("shop", memtest.New(), func(http.ResponseWriter, *http.Request, *memstore.Tx) error {
 			calls++
 			return nil
 		}, httpkey.Config{Caller: httpkey.Anyone})
@@ -59,7 +60,7 @@ func TestRunDeletesOldKeys(t *testing.T) {
 func TestRunKeepsTheClaimsOfAConsumerWithItsName(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store := memstore.New()
+		store := memtest.New()
 		h := must.Get(httpkey.New("shop", store, func(http.ResponseWriter, *http.Request, *memstore.Tx) error { return nil },
 			httpkey.Config{Caller: httpkey.Anyone, Retention: time.Hour, NoMinutes: true}))
 		go func() { _ = h.Run(t.Context()) }() // it fails only with a store that can't prune
@@ -88,7 +89,7 @@ func TestRunKeepsTheClaimsOfAConsumerWithItsName(t *testing.T) {
 }
 
 // endlessKeys has more expired keys than can be deleted.
-type endlessKeys struct{ *memstore.Store }
+type endlessKeys struct{ *memtest.Store }
 
 func (endlessKeys) Prune(_ context.Context, _ string, limit int) (deleted int, more bool, err error) {
 	<-time.After(time.Second)
@@ -100,7 +101,7 @@ func TestRunWarnsIfDeletingFallsBehind(t *testing.T) {
 	for runs, want := range map[time.Duration]bool{55 * time.Minute: false, 65 * time.Minute: true} {
 		synctest.Test(t, func(t *testing.T) {
 			var log strings.Builder
-			h, err := httpkey.New("shop", endlessKeys{memstore.New()}, func(http.ResponseWriter, *http.Request, *memstore.Tx) error { return nil },
+			h, err := httpkey.New("shop", endlessKeys{memtest.New()}, func(http.ResponseWriter, *http.Request, *memstore.Tx) error { return nil },
 				httpkey.Config{Caller: httpkey.Anyone, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 			if err != nil {
 				t.Fatal(err)
@@ -116,7 +117,7 @@ func TestRunWarnsIfDeletingFallsBehind(t *testing.T) {
 
 // countedKeys counts the calls of Prune for the keys.
 type countedKeys struct {
-	*memstore.Store
+	*memtest.Store
 	calls atomic.Int64
 }
 
@@ -131,7 +132,7 @@ func (s *countedKeys) Prune(ctx context.Context, consumer string, limit int) (de
 func TestRunRestsBetweenPasses(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store := &countedKeys{Store: memstore.New()}
+		store := &countedKeys{Store: memtest.New()}
 		var applied []time.Time
 		h, err := httpkey.New("shop", store, func(http.ResponseWriter, *http.Request, *memstore.Tx) error {
 			applied = append(applied, time.Now())

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // A key belongs to the pattern of its route, and a deploy may widen that pattern. To find the keys
@@ -33,7 +33,7 @@ const (
 
 // routes is a Handler's copy of the list. It is safe for concurrent use.
 type routes struct {
-	can       *abilities.Set
+	backend   storage.Backend
 	name      string
 	retention time.Duration
 	timeout   time.Duration // for a read or a write that a request must wait for
@@ -69,7 +69,7 @@ func (l *routeList) isStale(pattern string) bool {
 
 // formerPattern returns the pattern that has served r before a deploy has widened it, or "".
 func (rs *routes) formerPattern(r *http.Request) (string, error) {
-	if r.Pattern == "" || rs.can.Settings == nil {
+	if r.Pattern == "" {
 		return "", nil
 	}
 	list, err := rs.listFor(r.Context(), r.Pattern)
@@ -139,7 +139,7 @@ func (rs *routes) refreshIfStale(ctx context.Context, list *routeList, pattern s
 
 // load reads the list, and notes the use of a pattern if that is due. The caller has the turn.
 func (rs *routes) load(ctx context.Context, pattern string) (*routeList, error) {
-	all, now, err := settings.Read(ctx, rs.can.Settings)
+	all, now, err := settings.Read(ctx, rs.backend)
 	if err != nil {
 		return nil, err
 	}
@@ -166,7 +166,7 @@ func (rs *routes) store(ctx context.Context, pattern string, isFirst bool, now t
 		}
 	}
 
-	err = settings.Change(ctx, rs.can.Settings, rs.name, func(s *settings.Settings, now time.Time) {
+	err = rs.backend.ChangeSettings(ctx, rs.name, func(s *settings.Settings, now time.Time) {
 		usedAt = map[string]time.Time{}
 		maps.Copy(usedAt, earlier)
 		maps.Copy(usedAt, s.Routes)
@@ -183,10 +183,7 @@ func (rs *routes) store(ctx context.Context, pattern string, isFirst bool, now t
 // fromMinutes returns the patterns that the statistics know. A list begins with these, because
 // keys may be older than the list.
 func (rs *routes) fromMinutes(ctx context.Context, now time.Time) (map[string]time.Time, error) {
-	if rs.can.Minutes == nil {
-		return map[string]time.Time{}, nil
-	}
-	rows, err := rs.can.Minutes.LastMinutes(ctx, minutes.Wide, now.Add(-minutes.Keep).Truncate(minutes.Wide))
+	rows, err := rs.backend.LastMinutes(ctx, minutes.Wide, now.Add(-minutes.Keep).Truncate(minutes.Wide))
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -20,16 +21,16 @@ import (
 // A fleet is the releases of one service, over one database.
 type fleet struct {
 	*testing.T
-	store  *memstore.Store
+	store  *memtest.Store
 	orders int
 }
 
 func inFleet(t *testing.T, test func(f *fleet)) {
-	synctest.Test(t, func(t *testing.T) { test(&fleet{T: t, store: memstore.New()}) })
+	synctest.Test(t, func(t *testing.T) { test(&fleet{T: t, store: memtest.New()}) })
 }
 
 // A listlessStore makes a handler like those of releases that keep no list of routes.
-type listlessStore struct{ *memstore.Store }
+type listlessStore struct{ *memtest.Store }
 
 func (listlessStore) ReadSettings(context.Context) (map[string]settings.Settings, time.Time, error) {
 	return nil, time.Now(), nil

@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/otelyekbar"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
@@ -28,7 +29,7 @@ func TestBaggageReachesAHandlerOutsideOfBatches(t *testing.T) {
 	}
 
 	var got []string
-	consumer := must(yekbar.NewConsumer("inventory", memstore.New(), func(ctx context.Context, _ *memstore.Tx, _ *yekbar.Message) error {
+	consumer := must(yekbar.NewConsumer("inventory", memtest.New(), func(ctx context.Context, _ *memstore.Tx, _ *yekbar.Message) error {
 		got = append(got, baggage.FromContext(ctx).String())
 		return nil
 	}, yekbar.Config{Observer: r}))

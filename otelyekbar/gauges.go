@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"go.opentelemetry.io/otel"
@@ -113,19 +112,24 @@ const mostCounted = 100_000
 //
 // Each count stops at 100,000, and yekbar.outbox.capped is then 1. The age is exact.
 func (t *Telemetry) WatchOutbox(store outbox.Backend, attributes ...attribute.KeyValue) (stop func() error, err error) {
+	backend, err := storage.Of(store)
+	if err != nil {
+		return nil, fmt.Errorf("otelyekbar: WatchOutbox: %w", err)
+	}
+
 	instruments := []instrument{outboxReadable, outboxMessages, outboxCapped, outboxAge, outboxRelays, outboxPaused}
 	return t.watch(instruments, attributes, func(ctx context.Context, report reportFunc) {
 		ctx, cancel := context.WithTimeout(ctx, statsTimeout)
 		defer cancel()
-		s, limit, err := countOutbox(ctx, store.OutboxQueue())
+		s, err := backend.OutboxQueue().StatsUpTo(ctx, mostCounted+1)
 		report(outboxReadable, oneIf(err == nil))
 		if err != nil { // an error of the callback would keep some readers from exporting anything
 			otel.Handle(fmt.Errorf("otelyekbar: read the outbox: %w", err))
 			return
 		}
 		for state, n := range map[string]int64{"waiting": s.Waiting, "scheduled": s.Scheduled, "dead": s.Dead} {
-			report(outboxMessages, float64(min(n, limit)), keyState.String(state))
-			report(outboxCapped, oneIf(n > limit), keyState.String(state))
+			report(outboxMessages, float64(min(n, mostCounted)), keyState.String(state))
+			report(outboxCapped, oneIf(n > mostCounted), keyState.String(state))
 		}
 		report(outboxAge, s.Oldest.Seconds())
 		report(outboxRelays, float64(s.Relays))
@@ -135,16 +139,6 @@ func (t *Telemetry) WatchOutbox(store outbox.Backend, attributes ...attribute.Ke
 			report(outboxPaused, oneIf(paused))
 		}
 	})
-}
-
-// countOutbox stops each count at limit, if the queue can.
-func countOutbox(ctx context.Context, q outbox.Queue) (s outbox.Stats, limit int64, err error) {
-	if survey, ok := q.(outbox.SurveyQueue); ok {
-		s, err = survey.StatsUpTo(ctx, mostCounted+1)
-		return s, mostCounted, err
-	}
-	s, err = q.Stats(ctx)
-	return s, math.MaxInt64, err
 }
 
 func oneIf(condition bool) float64 {

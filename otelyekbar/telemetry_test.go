@@ -22,6 +22,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/otelyekbar"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
@@ -61,7 +62,7 @@ func traced(n int) *yekbar.Message {
 }
 
 func TestEachMessageOfABatchKeepsItsTrace(t *testing.T) {
-	r, store := record(otelyekbar.Config{}), memstore.New()
+	r, store := record(otelyekbar.Config{}), memtest.New()
 	box := must(outbox.New(store, outbox.Config{OnAdd: r.OnAdd}))
 	consumer := must(yekbar.NewConsumer("inventory", store, func(ctx context.Context, tx *memstore.Tx, m *yekbar.Message) error {
 		next := &yekbar.Message{Topic: "taken.v" + m.ID}
@@ -101,7 +102,7 @@ func TestASpanLinksToTheCreationOfItsMessage(t *testing.T) {
 // Two messages of one batch plan an effect each. The first call of each gets no answer.
 func TestAnEffectBelongsToTheTraceThatPlannedIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, store := record(otelyekbar.Config{}), memstore.New()
+		r, store := record(otelyekbar.Config{}), memtest.New()
 		charge := must(effect.New("charge", store, func(ctx context.Context, _ *effect.Call) ([]byte, error) {
 			_, span := trace.SpanFromContext(ctx).TracerProvider().Tracer("bank").Start(ctx, "POST")
 			span.End()
@@ -134,7 +135,7 @@ func TestAnEffectBelongsToTheTraceThatPlannedIt(t *testing.T) {
 
 func TestSpansHaveTheOutcomeAndNoErrorText(t *testing.T) {
 	r := record(otelyekbar.Config{})
-	consumer := must(yekbar.NewConsumer("inventory", memstore.New(), func(_ context.Context, _ *memstore.Tx, m *yekbar.Message) error {
+	consumer := must(yekbar.NewConsumer("inventory", memtest.New(), func(_ context.Context, _ *memstore.Tx, m *yekbar.Message) error {
 		switch m.ID {
 		case "bad":
 			return yekbar.Permanent(errors.New("secret"))
@@ -186,7 +187,7 @@ func BenchmarkTelemetry(b *testing.B) {
 	}
 	for name, o := range map[string]yekbar.Observer{"none": nil, "metrics": with(sdktrace.NeverSample()), "metrics and spans": with(sdktrace.AlwaysSample())} {
 		b.Run(name, func(b *testing.B) {
-			consumer := must(yekbar.NewConsumer("inventory", memstore.New(), func(context.Context, *memstore.Tx, *yekbar.Message) error { return nil }, yekbar.Config{Observer: o}))
+			consumer := must(yekbar.NewConsumer("inventory", memtest.New(), func(context.Context, *memstore.Tx, *yekbar.Message) error { return nil }, yekbar.Config{Observer: o}))
 			b.ReportAllocs()
 			for n := 1; b.Loop(); n++ {
 				m := traced(n)
@@ -204,7 +205,7 @@ var _ service.Telemetry = (*otelyekbar.Telemetry)(nil)
 
 func TestWatchAllTellsWorkersOfOneNameApart(t *testing.T) {
 	r := record(otelyekbar.Config{})
-	charge := must(effect.New("charge", memstore.New(), effect.HTTP{}.Do, nil, effect.Config{}))
+	charge := must(effect.New("charge", memtest.New(), effect.HTTP{}.Do, nil, effect.Config{}))
 	stop := must(r.WatchAll([]*worker.Worker{must(charge.Worker(worker.Config{})), must(charge.Worker(worker.Config{}))}, nil))
 	healthy := func() (n int) {
 		var all metricdata.ResourceMetrics
@@ -225,7 +226,7 @@ func TestWatchAllTellsWorkersOfOneNameApart(t *testing.T) {
 
 func TestAnUnknownLagIsNotReported(t *testing.T) {
 	r := record(otelyekbar.Config{})
-	charge := must(effect.New("charge", memstore.New(), effect.HTTP{}.Do, nil, effect.Config{}))
+	charge := must(effect.New("charge", memtest.New(), effect.HTTP{}.Do, nil, effect.Config{}))
 	must(r.Watch(must(charge.Worker(worker.Config{}))))
 
 	var all metricdata.ResourceMetrics

@@ -17,6 +17,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/otelyekbar"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
@@ -135,7 +136,7 @@ func TestASpanHasTheTopicAndTheID(t *testing.T) {
 
 // shop returns a function that sends a request, whose body is the status of its answer.
 func (r recorder) shop(t *testing.T, pattern string) func(method, caller, status string) int {
-	h := must(httpkey.New("shop", memstore.New(), func(w http.ResponseWriter, r *http.Request, _ *memstore.Tx) error {
+	h := must(httpkey.New("shop", memtest.New(), func(w http.ResponseWriter, r *http.Request, _ *memstore.Tx) error {
 		var status int
 		_, err := fmt.Fscan(r.Body, &status)
 		w.WriteHeader(max(status, http.StatusOK))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // An ids gives IDs to the messages that one call adds.
@@ -13,10 +14,10 @@ type ids struct {
 	ctx     context.Context
 	cause   yekbar.Cause
 	memory  *messageids.Memory // of the handler's transaction; nil outside a handler
-	session Session
+	session storage.Session
 }
 
-func idsFor(ctx context.Context, session Session) ids {
+func idsFor(ctx context.Context, session storage.Session) ids {
 	i := ids{ctx: ctx, session: session}
 	cause, ok := yekbar.CauseFrom(ctx)
 	if memory := messageids.MemoryFrom(ctx); ok && cause.MessageID != "" && memory != nil {

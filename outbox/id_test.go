@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -24,7 +25,7 @@ func wantRefusal(t *testing.T, err error, text string) {
 	}
 }
 
-func wantRows(t *testing.T, s *memstore.Store, want int) {
+func wantRows(t *testing.T, s *memtest.Store, want int) {
 	t.Helper()
 	if rows := all(t, s); len(rows) != want {
 		t.Errorf("the outbox has %q, want %d messages", ids(rows), want)
@@ -50,7 +51,7 @@ func TestATransactionGivesAnIDToOneMessage(t *testing.T) {
 		"another source":       {func(m *yekbar.Message) { m.Source, m.Type = "till", "paid" }, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := memstore.New()
+			s := memtest.New()
 			box := must.Get(outbox.New(s, outbox.Config{}))
 			second := placed()
 			c.change(second)
@@ -72,7 +73,7 @@ func TestATransactionGivesAnIDToOneMessage(t *testing.T) {
 
 // Add fills in the ID, so a message that is used twice has a chosen ID the second time.
 func TestAChangedMessageCantKeepItsID(t *testing.T) {
-	s := memstore.New()
+	s := memtest.New()
 	box := must.Get(outbox.New(s, outbox.Config{}))
 	err := s.InTx(t.Context(), func(ctx context.Context, tx *memstore.Tx) error {
 		m := &yekbar.Message{Topic: "orders", Payload: []byte("tea")}
@@ -84,7 +85,7 @@ func TestAChangedMessageCantKeepItsID(t *testing.T) {
 }
 
 func TestAnIDIsFreeAfterARollbackAndInAnotherTransaction(t *testing.T) {
-	s := memstore.New()
+	s := memtest.New()
 	box := must.Get(outbox.New(s, outbox.Config{}))
 	rejected := placed()
 	rejected.Type = "rejected"
@@ -103,7 +104,7 @@ type handling struct {
 }
 
 // run gives each handling a new consumer and a new Outbox.
-func (h handling) run(t *testing.T, s *memstore.Store, c outbox.Config) ([]yekbar.Warning, error) {
+func (h handling) run(t *testing.T, s *memtest.Store, c outbox.Config) ([]yekbar.Warning, error) {
 	box := must.Get(outbox.New(s, c))
 	consumer := must.Get(yekbar.NewConsumer(h.consumer, s, func(ctx context.Context, tx *memstore.Tx, _ *yekbar.Message) error {
 		out := h.out
@@ -144,7 +145,7 @@ func TestChosenIDsOfTwoHandlers(t *testing.T) {
 		"one consumer, and one ID":       {first: handling{"a", east, m{ID: "priced/S1"}}, second: handling{"a", west, m{ID: "priced/S1"}}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := memstore.New()
+			s := memtest.New()
 			must.Get(c.first.run(t, s, c.config))
 
 			warnings, err := c.second.run(t, s, c.config)

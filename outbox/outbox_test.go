@@ -8,15 +8,17 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 // all returns the rows of a store's outbox.
-func all(t *testing.T, s *memstore.Store) []*outbox.Row {
+func all(t *testing.T, s *memtest.Store) []*outboxtable.Row {
 	t.Helper()
-	var rows []*outbox.Row
-	for row, err := range s.OutboxQueue().(outbox.OperatorQueue).Rows(t.Context(), outbox.Filter{}) {
+	var rows []*outboxtable.Row
+	for row, err := range s.OutboxQueue().Rows(t.Context(), outboxtable.Filter{}) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -25,7 +27,7 @@ func all(t *testing.T, s *memstore.Store) []*outbox.Row {
 	return rows
 }
 
-func ids(rows []*outbox.Row) []string {
+func ids(rows []*outboxtable.Row) []string {
 	var ids []string
 	for _, row := range rows {
 		ids = append(ids, row.Message.ID)
@@ -37,7 +39,7 @@ func ids(rows []*outbox.Row) []string {
 // the same one.
 func TestDerivedIDs(t *testing.T) {
 	fail := true
-	s := memstore.New()
+	s := memtest.New()
 	box, err := outbox.New(s, outbox.Config{})
 	if err != nil {
 		t.Fatal(err)
@@ -96,7 +98,7 @@ func TestDerivedIDs(t *testing.T) {
 func TestDerivedIDsInABatch(t *testing.T) {
 	made := map[string]string{}
 	run := func(ms ...*yekbar.Message) {
-		s := memstore.New()
+		s := memtest.New()
 		box, err := outbox.New(s, outbox.Config{})
 		if err != nil {
 			t.Fatal(err)
@@ -165,7 +167,7 @@ func TestAddRefusesWrongMessages(t *testing.T) {
 }
 
 func TestRepeatsGetTheirReplyAgain(t *testing.T) {
-	s := memstore.New()
+	s := memtest.New()
 	box, err := outbox.New(s, outbox.Config{})
 	if err != nil {
 		t.Fatal(err)
@@ -249,7 +251,7 @@ func TestRoutes(t *testing.T) {
 		}
 	}
 	for _, bad := range []string{"", "a..b", ">.a", "a*", "a.>b"} {
-		if _, err := outbox.NewRelay(memstore.New(), nil, outbox.RelayConfig{Routes: []outbox.Route{{Pattern: bad, To: &recorder{}}}}); err == nil {
+		if _, err := outbox.NewRelay(memtest.New(), nil, outbox.RelayConfig{Routes: []outbox.Route{{Pattern: bad, To: &recorder{}}}}); err == nil {
 			t.Errorf("NewRelay accepted the pattern %q", bad)
 		}
 	}

@@ -31,10 +31,6 @@ type admission struct {
 // admit compares the relay with the record. It is safe for concurrent use. alone is
 // destinations.Relay.Alone.
 func (r *Relay) admit(ctx context.Context, alone bool) (admission, error) {
-	if r.can.Destinations == nil {
-		return admission{}, nil // a store without an audit log
-	}
-
 	own := destinations.Relay{Program: r.program, Alone: alone}
 	for _, route := range r.config.Routes {
 		own.Routes = append(own.Routes, describeRoute(route.Pattern, route.To))
@@ -43,7 +39,7 @@ func (r *Relay) admit(ctx context.Context, alone bool) (admission, error) {
 		own.Routes = append(own.Routes, describeRoute("", r.fallback.publisher))
 	}
 
-	d, err := destinations.Admit(ctx, r.can.Destinations, r.can.Minutes, own)
+	d, err := destinations.Admit(ctx, r.store, own)
 	return admission{Decision: d, complete: !own.HasUnopened()}, err
 }
 

@@ -17,10 +17,12 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/parts/late"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/destinations"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
 	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/yekbartest"
@@ -133,13 +135,13 @@ func inLab(t *testing.T, name string, test func(*lab)) {
 
 // A leaseCounter is a store that counts the calls of Lease, and may be down.
 type leaseCounter struct {
-	*memstore.Store
+	*memtest.Store
 	leases atomic.Int64
 	down   atomic.Bool   // for the audit log alone, so a relay that went on could lease
 	read   time.Duration // how long the answer of the audit log is on its way
 }
 
-func (s *leaseCounter) OutboxQueue() outbox.Queue { return countedQueue{s.Store.OutboxQueue(), s} }
+func (s *leaseCounter) OutboxQueue() outboxtable.Queue { return countedQueue{s.Store.OutboxQueue(), s} }
 
 func (s *leaseCounter) Audit(ctx context.Context, f yekbar.AuditFilter) iter.Seq2[*yekbar.AuditEntry, error] {
 	return func(yield func(*yekbar.AuditEntry, error) bool) {
@@ -153,11 +155,11 @@ func (s *leaseCounter) Audit(ctx context.Context, f yekbar.AuditFilter) iter.Seq
 }
 
 type countedQueue struct {
-	outbox.Queue
+	outboxtable.Queue
 	store *leaseCounter
 }
 
-func (q countedQueue) Lease(ctx context.Context, relay string, release []int, d time.Duration) (outbox.Leases, error) {
+func (q countedQueue) Lease(ctx context.Context, relay string, release []int, d time.Duration) (outboxtable.Leases, error) {
 	q.store.leases.Add(1)
 	return q.Queue.Lease(ctx, relay, release, d)
 }
@@ -469,7 +471,7 @@ func TestTheFirstStartBesideARelayOfTheRelease(t *testing.T) {
 }
 
 // A withoutFigures is a store whose user may not read the table worker_minutes.
-type withoutFigures struct{ *memstore.Store }
+type withoutFigures struct{ *memtest.Store }
 
 func (withoutFigures) LastMinutes(context.Context, time.Duration, time.Time) ([]storage.WorkerMinute, error) {
 	return nil, errors.New("permission denied")

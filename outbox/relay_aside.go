@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 // One relay may be cut off from a destination that the others reach. Its lanes would then wait for
@@ -46,7 +48,7 @@ type backlogWatch struct {
 
 // standAside is called for a destination that has not answered for cutOffAfter.
 func (l *loop) standAside(d *destination) {
-	isAlone := l.share == Lanes
+	isAlone := l.share == outboxtable.Lanes
 	hasTried := d.backlog != nil
 	if isAlone || hasTried || l.aside != nil {
 		return
@@ -135,7 +137,7 @@ func (l *loop) lookAtBacklog(d *destination, now time.Time) {
 		return
 	}
 
-	lanes := make([]Lane, Lanes)
+	lanes := make([]outboxtable.Lane, outboxtable.Lanes)
 	for number := range lanes {
 		lanes[number].Number = number
 	}
@@ -143,7 +145,7 @@ func (l *loop) lookAtBacklog(d *destination, now time.Time) {
 	// A look decides about the leases, so it doesn't run beside a call that changes them.
 	l.leasing = true
 	l.call(func() func() {
-		var page Page
+		var page outboxtable.Page
 		err := l.ask(callLease, func(ctx context.Context) (err error) {
 			page, err = l.queue.Next(ctx, lanes, watch.after, rowsPerLook)
 			return err
@@ -159,7 +161,7 @@ func (l *loop) lookAtBacklog(d *destination, now time.Time) {
 }
 
 // judgeBacklog compares the answer of a look with that of the last one.
-func (l *loop) judgeBacklog(d *destination, page Page) {
+func (l *loop) judgeBacklog(d *destination, page outboxtable.Page) {
 	watch := d.backlog
 	watch.lookAt = l.nextLookAt()
 
@@ -197,6 +199,6 @@ func (l *loop) othersHadTime() bool {
 	if l.aside.left.IsZero() {
 		return false
 	}
-	secondMayFollow := l.aside.helped && l.share < Lanes/2
+	secondMayFollow := l.aside.helped && l.share < outboxtable.Lanes/2
 	return !secondMayFollow || time.Since(l.aside.left) > l.config.Lease+cutOffAfter
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -146,8 +147,8 @@ func TestARelayReportsNoOutageAfterItsRowsWereDiscarded(t *testing.T) {
 
 		f.add("a")
 		pass(5 * time.Second)
-		queue := f.store.OutboxQueue().(outbox.OperatorQueue)
-		must.Succeed(t, queue.Discard(t.Context(), 1, yekbar.Actor{Name: "ada", Reason: "a test order"}))
+		queue := f.store.OutboxQueue()
+		must.Succeed(t, queue.Discard(t.Context(), 1, storage.AnyVersion, yekbar.Actor{Name: "ada", Reason: "a test order"}))
 
 		pass(time.Minute)
 		f.wantRelays(1)

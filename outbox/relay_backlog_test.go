@@ -3,6 +3,7 @@ package outbox_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -10,25 +11,29 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
 // A counting backend counts the rows that are listed and read. It can also fall
 // silent: then a call ends only when its context does.
 type counting struct {
-	outbox.Backend
+	*memtest.Store
 	mu           sync.Mutex
 	listed, read int
-	largest      int // bytes that one Read returned
+	largest      int // bytes that one call returned
 	silent       bool
 }
 
 type countingQueue struct {
-	outbox.Queue
+	outboxtable.Queue
 	c *counting
 }
 
-func (c *counting) OutboxQueue() outbox.Queue { return countingQueue{c.Backend.OutboxQueue(), c} }
+func (c *counting) OutboxQueue() outboxtable.Queue {
+	return countingQueue{c.Store.OutboxQueue(), c}
+}
 
 func (c *counting) counts() (listed, read int) {
 	c.mu.Lock()
@@ -53,47 +58,69 @@ func (c *counting) answer(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func (q countingQueue) count(p outbox.Page, err error) (outbox.Page, error) {
+func (q countingQueue) count(p outboxtable.Page, err error) (outboxtable.Page, error) {
 	q.c.mu.Lock()
 	defer q.c.mu.Unlock()
 	q.c.listed += len(p.Rows)
 	return p, err
 }
 
-func (q countingQueue) Next(ctx context.Context, lanes []outbox.Lane, after int64, limit int) (outbox.Page, error) {
+func (q countingQueue) Next(ctx context.Context, lanes []outboxtable.Lane, after int64, limit int) (outboxtable.Page, error) {
 	if err := q.c.answer(ctx); err != nil {
-		return outbox.Page{}, err
+		return outboxtable.Page{}, err
 	}
 	return q.count(q.Queue.Next(ctx, lanes, after, limit))
 }
 
-func (q countingQueue) NextOf(ctx context.Context, lane outbox.Lane, key string, after int64, limit int) (outbox.Page, error) {
+func (q countingQueue) LastPosition(ctx context.Context) (int64, error) {
+	if err := q.c.answer(ctx); err != nil {
+		return 0, err
+	}
+	return q.Queue.LastPosition(ctx)
+}
+
+func (q countingQueue) NextComplete(ctx context.Context, lanes []outboxtable.Lane, after, last int64, limit int) (outboxtable.Page, error) {
+	if err := q.c.answer(ctx); err != nil {
+		return outboxtable.Page{}, err
+	}
+
+	p, err := q.Queue.NextComplete(ctx, lanes, after, last, limit)
+	q.countRead(slices.DeleteFunc(slices.Clone(p.Rows), func(row *outboxtable.Row) bool { return !row.Complete }))
+	return q.count(p, err)
+}
+
+func (q countingQueue) NextOf(ctx context.Context, lane outboxtable.Lane, key string, after int64, limit int) (outboxtable.Page, error) {
 	return q.count(q.Queue.NextOf(ctx, lane, key, after, limit))
 }
 
-func (q countingQueue) Wake(ctx context.Context, lanes []outbox.Lane) (outbox.Woken, error) {
+func (q countingQueue) Wake(ctx context.Context, lanes []outboxtable.Lane) (outboxtable.Woken, error) {
 	if err := q.c.answer(ctx); err != nil {
-		return outbox.Woken{}, err
+		return outboxtable.Woken{}, err
 	}
 	return q.Queue.Wake(ctx, lanes)
 }
 
-func (q countingQueue) Lease(ctx context.Context, relay string, release []int, d time.Duration) (outbox.Leases, error) {
+func (q countingQueue) Lease(ctx context.Context, relay string, release []int, d time.Duration) (outboxtable.Leases, error) {
 	if err := q.c.answer(ctx); err != nil {
-		return outbox.Leases{}, err
+		return outboxtable.Leases{}, err
 	}
 	return q.Queue.Lease(ctx, relay, release, d)
 }
 
-func (q countingQueue) Settle(ctx context.Context, ss []outbox.Settled, keep bool) (int, error) {
+func (q countingQueue) Settle(ctx context.Context, ss []outboxtable.Settled, keep bool) (int, error) {
 	if err := q.c.answer(ctx); err != nil {
 		return 0, err
 	}
 	return q.Queue.Settle(ctx, ss, keep)
 }
 
-func (q countingQueue) Read(ctx context.Context, listed []*outbox.Row) ([]*outbox.Row, error) {
+func (q countingQueue) Read(ctx context.Context, listed []*outboxtable.Row) ([]*outboxtable.Row, error) {
 	rows, err := q.Queue.Read(ctx, listed)
+	q.countRead(rows)
+	return rows, err
+}
+
+func (q countingQueue) countRead(rows []*outboxtable.Row) {
 	size := 0
 	for _, row := range rows {
 		size += len(row.Message.Payload)
@@ -102,7 +129,6 @@ func (q countingQueue) Read(ctx context.Context, listed []*outbox.Row) ([]*outbo
 	defer q.c.mu.Unlock()
 	q.c.read += len(rows)
 	q.c.largest = max(q.c.largest, size)
-	return rows, err
 }
 
 // An unavailable destination has a backlog. The relay does not read it again and
@@ -111,7 +137,7 @@ func TestBacklogOfAnUnavailableDestination(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const n = 1000
 		l, other := newLab(t), &recorder{}
-		c := &counting{Backend: l.store}
+		c := &counting{Store: l.store}
 		p := &recorder{answer: func(*yekbar.Message) error { return broker.ErrOutage }}
 		l.addTo("orders", many("k", n)...)
 		defer l.relayOver(c, p, outbox.RelayConfig{Batch: 20, Routes: []outbox.Route{{Pattern: "elsewhere", To: other}}})()
@@ -136,7 +162,7 @@ func TestBacklogOfAnUnavailableDestination(t *testing.T) {
 func TestBacklogOfOneKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
-		c := &counting{Backend: l.store}
+		c := &counting{Store: l.store}
 		p := &recorder{delay: func() time.Duration { return 5 * time.Millisecond }}
 		var keys []string
 		for range 3000 {
@@ -168,7 +194,7 @@ func TestBacklogOfOneKey(t *testing.T) {
 func TestLargeRowsFollowSmallOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
-		c := &counting{Backend: l.store}
+		c := &counting{Store: l.store}
 		l.addTo("small", many("k", 3000)...)
 		payload := make([]byte, 1<<20)
 		tx := l.begin()
@@ -233,7 +259,7 @@ func TestOrderOfTransactionsThatWait(t *testing.T) {
 func TestSilentDatabase(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, p := newLab(t), &recorder{}
-		c := &counting{Backend: l.store}
+		c := &counting{Store: l.store}
 		defer l.relayOver(c, p, outbox.RelayConfig{})()
 		l.add("a")
 		pass(time.Second)

@@ -4,13 +4,15 @@ import (
 	"context"
 	"math"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 // keyRows is the smallest page of a key fetch. Some of its rows may be for other destinations.
 const keyRows = 100
 
 // fetchKey starts a key fetch: it lists the rows of one ordering key that were left in the table.
-func (l *loop) fetchKey([]Lane, time.Time) (started bool) {
+func (l *loop) fetchKey([]outboxtable.Lane, time.Time) (started bool) {
 	next := l.nextToFetch()
 	if next == nil {
 		return false
@@ -31,10 +33,10 @@ func (l *loop) fetchKey([]Lane, time.Time) (started bool) {
 		}
 	}
 
-	query := func(ctx context.Context) (Page, error) {
+	query := func(ctx context.Context) (outboxtable.Page, error) {
 		return l.queue.NextOf(ctx, next.lane, next.key, after, limit)
 	}
-	l.list(query, func(p Page, _ time.Duration, err error) {
+	l.list(query, func(p outboxtable.Page, _ time.Duration, err error) {
 		l.placeKeyRows(sequences, p, after, err)
 	})
 	return true
@@ -42,7 +44,7 @@ func (l *loop) fetchKey([]Lane, time.Time) (started bool) {
 
 // placeKeyRows places the page that a key fetch has listed after a position. err is the error of
 // the fetch.
-func (l *loop) placeKeyRows(sequences []*sequence, p Page, after int64, err error) {
+func (l *loop) placeKeyRows(sequences []*sequence, p outboxtable.Page, after int64, err error) {
 	// Earlier rows may have been dropped from memory during the query. Then the page no longer
 	// continues the sequence, and its rows must wait.
 	for _, s := range sequences {
@@ -91,7 +93,7 @@ func (l *loop) nextToFetch() *sequence {
 }
 
 // readAgain asks for a key fetch of the rows after a position, for all destinations.
-func (l *loop) readAgain(key string, lane Lane, after int64) {
+func (l *loop) readAgain(key string, lane outboxtable.Lane, after int64) {
 	for _, d := range l.destinations {
 		s := d.sequence(key, lane)
 		s.awaits = nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -93,7 +94,7 @@ func TestHealthAfterTheLastMessageIsDiscarded(t *testing.T) {
 		l.add("k")
 		pass(10 * time.Second)
 		p.stays(destinationAway, time.Second)
-		if err := p.Queue.(outbox.OperatorQueue).Discard(t.Context(), 1, yekbar.Actor{Name: "ada", Reason: "a test order"}); err != nil {
+		if err := p.Queue.Discard(t.Context(), 1, storage.AnyVersion, yekbar.Actor{Name: "ada", Reason: "a test order"}); err != nil {
 			t.Fatal(err)
 		}
 		pass(10 * time.Second)

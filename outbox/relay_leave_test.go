@@ -11,18 +11,16 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
-// failingLeave is a store whose first calls of Leave fail.
+// failingLeave is a queue whose first calls of Leave fail.
 type failingLeave struct {
-	outbox.Backend
-	outbox.Queue
+	outboxtable.Queue
 	err      error
 	failures int
 }
-
-func (q *failingLeave) OutboxQueue() outbox.Queue { return q }
 
 func (q *failingLeave) Leave(ctx context.Context, relay string) error {
 	if q.failures--; q.failures >= 0 {
@@ -39,15 +37,15 @@ func TestGivingBackTheLanesFails(t *testing.T) {
 		want     error
 		free     int
 	}{
-		{"deadlocks are tried again", yekbar.ErrTransient, 5, nil, outbox.Lanes},
+		{"deadlocks are tried again", yekbar.ErrTransient, 5, nil, outboxtable.Lanes},
 		{"but not for ever", yekbar.ErrTransient, math.MaxInt, yekbar.ErrTransient, 0},
 		{"an outage doesn't delay the shutdown", yekbar.ErrUnavailable, 1, yekbar.ErrUnavailable, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				store := newLab(t).store
-				q := &failingLeave{store, store.OutboxQueue(), c.err, c.failures}
-				r, err := outbox.NewRelay(q, &recorder{}, outbox.RelayConfig{Lease: time.Minute, Logger: slog.New(slog.DiscardHandler)})
+				l := newLab(t)
+				q := &failingLeave{l.store.OutboxQueue(), c.err, c.failures}
+				r, err := outbox.NewRelay(l.storeWith(q), &recorder{}, outbox.RelayConfig{Lease: time.Minute, Logger: slog.New(slog.DiscardHandler)})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -69,7 +67,7 @@ func TestAStoppingRelayDoesNotWaitForASilentDatabase(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			l := newLab(t)
 			p := &pod{Queue: l.store.OutboxQueue(), Publisher: &recorder{}}
-			relay := must.Get(outbox.NewRelay(p, p, outbox.RelayConfig{Logger: slog.New(slog.DiscardHandler)}))
+			relay := must.Get(outbox.NewRelay(podStore{l.store, p}, p, outbox.RelayConfig{Logger: slog.New(slog.DiscardHandler)}))
 
 			// A result can't be recorded in the longer silence, in which the lanes are lost.
 			if silentFor > time.Second {

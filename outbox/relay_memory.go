@@ -3,12 +3,14 @@ package outbox
 import (
 	"slices"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 // An entry is a row in memory. It waits to be published, is being published, or
 // waits until its result is recorded in the table.
 type entry struct {
-	*Row
+	*outboxtable.Row
 	to       *destination
 	sequence *sequence // nil without an ordering key
 	complete bool      // its content has been read
@@ -74,7 +76,7 @@ func (l *loop) dropAllLanes() {
 }
 
 // dropLane forgets the waiting entries of a lane.
-func (l *loop) dropLane(lane Lane) {
+func (l *loop) dropLane(lane outboxtable.Lane) {
 	// An entry without an ordering key is in no list of its destination until it is complete.
 	for _, e := range l.unread {
 		keylessInLane := e.sequence == nil && e.Lane == lane

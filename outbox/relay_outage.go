@@ -9,6 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 // A topic is a destination's record of a topic that had an outage. A destination can be
@@ -69,7 +70,9 @@ func (t *topic) completed() {
 func (t *topic) leaveRow(position int64) { t.firstLeft = lower(t.firstLeft, position) }
 
 // available reports whether a row may be published now.
-func (d *destination) available(row *Row) bool { return !d.topics[row.Message.Topic].unavailable() }
+func (d *destination) available(row *outboxtable.Row) bool {
+	return !d.topics[row.Message.Topic].unavailable()
+}
 
 // isOutage reports whether an error is not the fault of the message. A destination that is a
 // database reports an outage with yekbar's errors, such as ErrSchema.
@@ -328,7 +331,7 @@ func (l *loop) probe(d *destination, now time.Time) {
 
 	// Each topic is removed from due with its first row, so it gets only one.
 	const perKey = 1
-	entries := l.take(d, d.batch, perKey, func(row *Row) bool {
+	entries := l.take(d, d.batch, perKey, func(row *outboxtable.Row) bool {
 		if d.trials.has(row) {
 			return false
 		}

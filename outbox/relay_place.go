@@ -1,6 +1,10 @@
 package outbox
 
-import "time"
+import (
+	"time"
+
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
+)
 
 // A placement says whether a listed row comes into memory, or else which fetch reads it later.
 //
@@ -39,7 +43,7 @@ const (
 
 // choosePlacement decides about a listed row, and changes nothing. s is the row's sequence, or
 // nil if there is none.
-func (l *loop) choosePlacement(row *Row, d *destination, s *sequence) placement {
+func (l *loop) choosePlacement(row *outboxtable.Row, d *destination, s *sequence) placement {
 	if !l.ownsLane(row.Lane) || l.entries[row.Position] != nil {
 		return ignore
 	}
@@ -73,7 +77,7 @@ func (l *loop) choosePlacement(row *Row, d *destination, s *sequence) placement 
 }
 
 // place takes a listed row into memory, or makes sure that a later fetch lists it again.
-func (l *loop) place(row *Row) {
+func (l *loop) place(row *outboxtable.Row) {
 	d := l.destination(row.Message.Topic)
 	key := row.Message.OrderingKey
 	s := d.sequences[key]
@@ -120,7 +124,7 @@ func (l *loop) place(row *Row) {
 }
 
 // accept takes a listed row into memory.
-func (l *loop) accept(row *Row, d *destination) {
+func (l *loop) accept(row *outboxtable.Row, d *destination) {
 	e := &entry{Row: row, to: d}
 	if key := row.Message.OrderingKey; key != "" {
 		e.sequence = d.sequence(key, row.Lane)

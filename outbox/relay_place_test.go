@@ -10,7 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 type noPublisher struct{}
@@ -22,43 +22,43 @@ func (noPublisher) Close(context.Context) error                      { return ni
 // A relay has lane 1. Its scan has come to position 100, and is placing the rows
 // after that.
 func TestChoosePlacement(t *testing.T) {
-	ours := Lane{Number: 1, Token: 5}
+	ours := outboxtable.Lane{Number: 1, Token: 5}
 	for _, c := range []struct {
 		name   string
-		row    Row // of the key k and the topic t in lane 1, unless it says otherwise
+		row    outboxtable.Row // of the key k and the topic t in lane 1, unless it says otherwise
 		change func(l *loop, d *destination, s *sequence)
 		want   placement
 	}{
-		{name: "a new row", row: Row{Position: 101}, want: accept},
-		{name: "one that was committed late", row: Row{Position: 50}, want: accept},
-		{name: "of a lane that the relay had earlier", row: Row{Position: 101, Lane: Lane{Number: 1, Token: 4}}, want: ignore},
-		{name: "of a lane that it gives back", row: Row{Position: 101}, change: func(l *loop, _ *destination, _ *sequence) { l.lanes[1].leaving = true }, want: ignore},
-		{name: "in memory already", row: Row{Position: 101}, change: func(l *loop, _ *destination, _ *sequence) { l.entries[101] = &entry{} }, want: ignore},
-		{name: "its key fails", row: Row{Position: 101}, change: func(l *loop, _ *destination, _ *sequence) { l.failing["k"] = 1 }, want: ignore},
-		{name: "the row before it is in memory", row: Row{Position: 101, Before: 50}, change: func(l *loop, _ *destination, _ *sequence) { l.entries[50] = &entry{} }, want: accept},
-		{name: "the row before it was left in the table", row: Row{Position: 101, Before: 50}, change: func(l *loop, _ *destination, _ *sequence) { l.leftInTable.add(50) }, want: accept},
-		{name: "the row before it is unknown", row: Row{Position: 101, Before: 50}, want: readKeyAgain},
-		{name: "its sequence has earlier rows in the table", row: Row{Position: 101}, change: func(_ *loop, _ *destination, s *sequence) { s.leaveAfter(60) }, want: waitForKey},
-		{name: "its sequence has its part of the room", row: Row{Position: 101}, change: func(_ *loop, d *destination, s *sequence) { s.entries = make([]*entry, d.rowsPerKey()) }, want: waitForKey},
-		{name: "the scan has not come so far", row: Row{Position: 101}, change: func(_ *loop, d *destination, _ *sequence) { d.advancing = false }, want: waitForScan},
-		{name: "and a fetch of its key reads it", row: Row{Position: 101}, change: func(_ *loop, d *destination, s *sequence) { d.advancing, s.fetching = false, true }, want: accept},
-		{name: "its topic is unavailable", row: Row{Position: 101}, change: func(_ *loop, d *destination, _ *sequence) { d.topics["t"] = &topic{backoff: backoff{failures: 1}} }, want: waitForTopic},
-		{name: "and the relay needs a row to try with", row: Row{Position: 101}, change: func(_ *loop, d *destination, _ *sequence) {
+		{name: "a new row", row: outboxtable.Row{Position: 101}, want: accept},
+		{name: "one that was committed late", row: outboxtable.Row{Position: 50}, want: accept},
+		{name: "of a lane that the relay had earlier", row: outboxtable.Row{Position: 101, Lane: outboxtable.Lane{Number: 1, Token: 4}}, want: ignore},
+		{name: "of a lane that it gives back", row: outboxtable.Row{Position: 101}, change: func(l *loop, _ *destination, _ *sequence) { l.lanes[1].leaving = true }, want: ignore},
+		{name: "in memory already", row: outboxtable.Row{Position: 101}, change: func(l *loop, _ *destination, _ *sequence) { l.entries[101] = &entry{} }, want: ignore},
+		{name: "its key fails", row: outboxtable.Row{Position: 101}, change: func(l *loop, _ *destination, _ *sequence) { l.failing["k"] = 1 }, want: ignore},
+		{name: "the row before it is in memory", row: outboxtable.Row{Position: 101, Before: 50}, change: func(l *loop, _ *destination, _ *sequence) { l.entries[50] = &entry{} }, want: accept},
+		{name: "the row before it was left in the table", row: outboxtable.Row{Position: 101, Before: 50}, change: func(l *loop, _ *destination, _ *sequence) { l.leftInTable.add(50) }, want: accept},
+		{name: "the row before it is unknown", row: outboxtable.Row{Position: 101, Before: 50}, want: readKeyAgain},
+		{name: "its sequence has earlier rows in the table", row: outboxtable.Row{Position: 101}, change: func(_ *loop, _ *destination, s *sequence) { s.leaveAfter(60) }, want: waitForKey},
+		{name: "its sequence has its part of the room", row: outboxtable.Row{Position: 101}, change: func(_ *loop, d *destination, s *sequence) { s.entries = make([]*entry, d.rowsPerKey()) }, want: waitForKey},
+		{name: "the scan has not come so far", row: outboxtable.Row{Position: 101}, change: func(_ *loop, d *destination, _ *sequence) { d.advancing = false }, want: waitForScan},
+		{name: "and a fetch of its key reads it", row: outboxtable.Row{Position: 101}, change: func(_ *loop, d *destination, s *sequence) { d.advancing, s.fetching = false, true }, want: accept},
+		{name: "its topic is unavailable", row: outboxtable.Row{Position: 101}, change: func(_ *loop, d *destination, _ *sequence) { d.topics["t"] = &topic{backoff: backoff{failures: 1}} }, want: waitForTopic},
+		{name: "and the relay needs a row to try with", row: outboxtable.Row{Position: 101}, change: func(_ *loop, d *destination, _ *sequence) {
 			d.topics["t"] = &topic{backoff: backoff{failures: 1}, admitsOne: true}
 		}, want: accept},
-		{name: "another topic is unavailable", row: Row{Position: 101}, change: func(_ *loop, d *destination, _ *sequence) { d.topics["u"] = &topic{backoff: backoff{failures: 1}} }, want: accept},
-		{name: "there is no room", row: Row{Position: 101}, change: func(_ *loop, d *destination, _ *sequence) { d.rows = d.capacity }, want: stopScan},
-		{name: "nor bytes", row: Row{Position: 101}, change: func(_ *loop, d *destination, _ *sequence) { d.bytes = bytesInMemory }, want: stopScan},
+		{name: "another topic is unavailable", row: outboxtable.Row{Position: 101}, change: func(_ *loop, d *destination, _ *sequence) { d.topics["u"] = &topic{backoff: backoff{failures: 1}} }, want: accept},
+		{name: "there is no room", row: outboxtable.Row{Position: 101}, change: func(_ *loop, d *destination, _ *sequence) { d.rows = d.capacity }, want: stopScan},
+		{name: "nor bytes", row: outboxtable.Row{Position: 101}, change: func(_ *loop, d *destination, _ *sequence) { d.bytes = bytesInMemory }, want: stopScan},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			config := RelayConfig{}.withDefaults()
 			d := newDestination(broker.Publisher(noPublisher{}), "*", config)
-			l := newLoop(&Relay{can: abilities.Of(nil), config: config, destinations: []*destination{d}, fallback: d})
+			l := newLoop(&Relay{config: config, destinations: []*destination{d}, fallback: d})
 			l.lanes[1] = &lane{Lane: ours}
 			d.cursor, d.advancing = 100, true
 			s := d.sequence("k", ours)
 			row := c.row
-			if row.Message.Topic, row.Message.OrderingKey = "t", "k"; row.Lane == (Lane{}) {
+			if row.Message.Topic, row.Message.OrderingKey = "t", "k"; row.Lane == (outboxtable.Lane{}) {
 				row.Lane = ours
 			}
 			if c.change != nil {
@@ -73,11 +73,15 @@ func TestChoosePlacement(t *testing.T) {
 
 // A pageQueue lists one page, whatever it is asked for.
 type pageQueue struct {
-	Queue
-	page Page
+	outboxtable.Queue
+	page outboxtable.Page
 }
 
-func (q pageQueue) Next(context.Context, []Lane, int64, int) (Page, error) { return q.page, nil }
+func (q pageQueue) Next(context.Context, []outboxtable.Lane, int64, int) (outboxtable.Page, error) {
+	return q.page, nil
+}
+
+func (q pageQueue) LastPosition(context.Context) (int64, error) { return 0, nil }
 
 // A relay gets lanes while it is listing rows of its other lanes. The cursor must not
 // pass the new lanes' rows.
@@ -85,10 +89,10 @@ func TestNewLanesDuringAScan(t *testing.T) {
 	for _, newLanes := range []bool{false, true} {
 		config := RelayConfig{}.withDefaults()
 		d := newDestination(noPublisher{}, "*", config)
-		l := newLoop(&Relay{can: abilities.Of(nil), queue: &laneWatch{Queue: pageQueue{page: Page{Last: 50}}}, config: config, destinations: []*destination{d}, fallback: d})
+		l := newLoop(&Relay{queue: &laneWatch{Queue: pageQueue{page: outboxtable.Page{Last: 50}}}, config: config, destinations: []*destination{d}, fallback: d})
 		l.ctx = t.Context()
 		l.working = t.Context()
-		l.scan([]Lane{{Number: 1}}, 0, func(Page, error) {})
+		l.scan([]outboxtable.Lane{{Number: 1}}, 0, func(outboxtable.Page, error) {})
 		want := int64(50)
 		if newLanes {
 			l.startOver()
@@ -106,10 +110,10 @@ func TestNewLanesDuringAScan(t *testing.T) {
 func TestTopicIsForgottenAfterADeadMessage(t *testing.T) {
 	config := RelayConfig{MaxAttempts: 1, Logger: slog.New(slog.DiscardHandler)}.withDefaults()
 	d := newDestination(noPublisher{}, "*", config)
-	l := newLoop(&Relay{can: abilities.Of(nil), config: config, destinations: []*destination{d}, fallback: d})
-	ours := Lane{Number: 1, Token: 5}
+	l := newLoop(&Relay{config: config, destinations: []*destination{d}, fallback: d})
+	ours := outboxtable.Lane{Number: 1, Token: 5}
 	l.lanes[1] = &lane{Lane: ours}
-	e := &entry{Row: &Row{Position: 7, Lane: ours, Message: yekbar.Message{ID: "m", Topic: "t"}}, to: d, complete: true}
+	e := &entry{Row: &outboxtable.Row{Position: 7, Lane: ours, Message: yekbar.Message{ID: "m", Topic: "t"}}, to: d, complete: true}
 	answer := func(err error) {
 		l.publishing[1]++
 		d.trials.lastWasConfirmed = true
@@ -173,14 +177,14 @@ func TestRecheckPauses(t *testing.T) {
 	now = now.Add(markEvery + 1)
 	r.listed(1000, now)
 	begins(0)
-	r.read(Page{Last: 600, More: true}, time.Second, now)
+	r.read(outboxtable.Page{Last: 600, More: true}, time.Second, now)
 	begins(600)
-	r.read(Page{Last: 1000}, time.Second, now)
+	r.read(outboxtable.Page{Last: 1000}, time.Second, now)
 	r.listed(1000, now)
 	rests()
 	now = now.Add(recentPauseFactor * 2 * time.Second)
 	begins(500)
-	r.read(Page{Last: 1000}, time.Second, now)
+	r.read(outboxtable.Page{Last: 1000}, time.Second, now)
 	r.listed(1000, now)
 	now = now.Add((wholePauseFactor - recentPauseFactor) * 2 * time.Second)
 	begins(0)
@@ -191,12 +195,12 @@ func TestRecheckPauses(t *testing.T) {
 func TestLateRowOfAnUnavailableTopic(t *testing.T) {
 	config := RelayConfig{}.withDefaults()
 	d := newDestination(noPublisher{}, "*", config)
-	l := newLoop(&Relay{can: abilities.Of(nil), config: config, destinations: []*destination{d}, fallback: d})
-	ours := Lane{Number: 1, Token: 5}
+	l := newLoop(&Relay{config: config, destinations: []*destination{d}, fallback: d})
+	ours := outboxtable.Lane{Number: 1, Token: 5}
 	l.lanes[1] = &lane{Lane: ours}
 	d.cursor = 100
 	for i := range int64(rowsForProbes + 2) {
-		row := &Row{Position: 10 + i, Lane: ours, Complete: true}
+		row := &outboxtable.Row{Position: 10 + i, Lane: ours, Complete: true}
 		row.Message.Topic, row.Message.OrderingKey = "t", fmt.Sprint("key-", i)
 		l.place(row)
 	}

@@ -12,19 +12,21 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
 // A pod is a relay in a process of its own: no commit rings its bell. Its calls can fail.
 type pod struct {
-	outbox.Queue
+	outboxtable.Queue
 	broker.Publisher
 	t     *testing.T
 	relay *outbox.Relay
 	stop  func()
-	bell  outbox.Bell
+	bell  outboxtable.Bell
 	fault atomic.Pointer[podFault]
-	reads atomic.Int64 // calls of Next and Wake
+	reads atomic.Int64 // calls that list or wake rows
 	lease atomic.Int64 // calls of Lease
 }
 
@@ -39,7 +41,7 @@ func (l *lab) pod(to broker.Publisher, c outbox.RelayConfig) *pod {
 	p := &pod{Queue: l.store.OutboxQueue(), Publisher: to, t: l.t}
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	var err error
-	if p.relay, err = outbox.NewRelay(p, p, c); err != nil {
+	if p.relay, err = outbox.NewRelay(podStore{l.store, p}, p, c); err != nil {
 		l.t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -93,30 +95,46 @@ func through[T any](ctx context.Context, p *pod, call string, f func() (T, error
 	return f()
 }
 
-func (p *pod) OutboxQueue() outbox.Queue { return p }
-func (p *pod) OutboxBell() *outbox.Bell  { return &p.bell }
-func (p *pod) OutboxAdded()              {}
+// A podStore is the store as a pod sees it.
+type podStore struct {
+	*memtest.Store
+	pod *pod
+}
 
-func (p *pod) Lease(ctx context.Context, relay string, release []int, d time.Duration) (outbox.Leases, error) {
+func (s podStore) OutboxQueue() outboxtable.Queue { return s.pod }
+func (s podStore) OutboxBell() *outboxtable.Bell  { return &s.pod.bell }
+func (s podStore) OutboxAdded()                   {}
+
+func (p *pod) Lease(ctx context.Context, relay string, release []int, d time.Duration) (outboxtable.Leases, error) {
 	p.lease.Add(1)
-	return through(ctx, p, "lease", func() (outbox.Leases, error) { return p.Queue.Lease(ctx, relay, release, d) })
+	return through(ctx, p, "lease", func() (outboxtable.Leases, error) { return p.Queue.Lease(ctx, relay, release, d) })
 }
 
-func (p *pod) Next(ctx context.Context, lanes []outbox.Lane, after int64, limit int) (outbox.Page, error) {
+func (p *pod) Next(ctx context.Context, lanes []outboxtable.Lane, after int64, limit int) (outboxtable.Page, error) {
 	p.reads.Add(1)
-	return through(ctx, p, "next", func() (outbox.Page, error) { return p.Queue.Next(ctx, lanes, after, limit) })
+	return through(ctx, p, "next", func() (outboxtable.Page, error) { return p.Queue.Next(ctx, lanes, after, limit) })
 }
 
-func (p *pod) Wake(ctx context.Context, lanes []outbox.Lane) (outbox.Woken, error) {
+func (p *pod) LastPosition(ctx context.Context) (int64, error) {
 	p.reads.Add(1)
-	return through(ctx, p, "wake", func() (outbox.Woken, error) { return p.Queue.Wake(ctx, lanes) })
+	return through(ctx, p, "next", func() (int64, error) { return p.Queue.LastPosition(ctx) })
 }
 
-func (p *pod) Read(ctx context.Context, listed []*outbox.Row) ([]*outbox.Row, error) {
-	return through(ctx, p, "read", func() ([]*outbox.Row, error) { return p.Queue.Read(ctx, listed) })
+func (p *pod) NextComplete(ctx context.Context, lanes []outboxtable.Lane, after, last int64, limit int) (outboxtable.Page, error) {
+	p.reads.Add(1)
+	return through(ctx, p, "next", func() (outboxtable.Page, error) { return p.Queue.NextComplete(ctx, lanes, after, last, limit) })
 }
 
-func (p *pod) Settle(ctx context.Context, settled []outbox.Settled, keep bool) (int, error) {
+func (p *pod) Wake(ctx context.Context, lanes []outboxtable.Lane) (outboxtable.Woken, error) {
+	p.reads.Add(1)
+	return through(ctx, p, "wake", func() (outboxtable.Woken, error) { return p.Queue.Wake(ctx, lanes) })
+}
+
+func (p *pod) Read(ctx context.Context, listed []*outboxtable.Row) ([]*outboxtable.Row, error) {
+	return through(ctx, p, "read", func() ([]*outboxtable.Row, error) { return p.Queue.Read(ctx, listed) })
+}
+
+func (p *pod) Settle(ctx context.Context, settled []outboxtable.Settled, keep bool) (int, error) {
 	return through(ctx, p, "settle", func() (int, error) { return p.Queue.Settle(ctx, settled, keep) })
 }
 

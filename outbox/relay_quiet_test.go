@@ -33,7 +33,7 @@ func TestLongHeldKeyIsNoHotLoop(t *testing.T) {
 		l := newLab(t)
 		p := &recorder{answer: func(*yekbar.Message) error { return errors.New("refused") }}
 		l.add(slices.Repeat([]string{"k"}, 500)...)
-		w := &watched{Backend: l.store}
+		w := &watched{Store: l.store}
 		defer l.relayOver(w, p, outbox.RelayConfig{Backoff: yekbar.Backoff{Min: time.Hour, Max: time.Hour}})()
 		w.staysQuiet(t)
 	})
@@ -53,7 +53,7 @@ func TestRestOfASequenceIsUnavailable(t *testing.T) {
 		}}
 		l.addTo("good", "k", "k")
 		l.addTo("bad", "k", "other")
-		w := &watched{Backend: l.store}
+		w := &watched{Store: l.store}
 		defer l.relayOver(w, p, outbox.RelayConfig{Batch: 1, InFlight: 4})() // it has room for one message of a key
 		pass(900 * time.Millisecond)
 		l.addTo("bad", "another") // to try with
@@ -72,7 +72,7 @@ func TestShareOfAnExpiredLane(t *testing.T) {
 			}
 			return nil
 		}}
-		w := &watched{Backend: l.store}
+		w := &watched{Store: l.store}
 		config := outbox.RelayConfig{Lease: 2 * time.Second, PollMax: 10 * time.Millisecond}
 		l.addDifferent(100)
 		defer l.relayOver(w, slow, config)()

@@ -9,29 +9,29 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
 // An unvacuumed backend has a queue whose Next is slow, as in a database that can't
 // remove deleted rows. A relay reads a backlog with NextComplete, so Next serves rechecks.
 type unvacuumed struct {
-	outbox.Backend
+	*memtest.Store
 	listed atomic.Int64 // by Next
 }
 
 type unvacuumedQueue struct {
-	outbox.Queue
-	outbox.BacklogQueue
+	outboxtable.Queue
 	u *unvacuumed
 }
 
-func (u *unvacuumed) OutboxQueue() outbox.Queue {
-	q := u.Backend.OutboxQueue()
-	return unvacuumedQueue{q, q.(outbox.BacklogQueue), u}
+func (u *unvacuumed) OutboxQueue() outboxtable.Queue {
+	return unvacuumedQueue{u.Store.OutboxQueue(), u}
 }
 
 // Next has small pages, so that a small backlog has many.
-func (q unvacuumedQueue) Next(ctx context.Context, lanes []outbox.Lane, after int64, limit int) (outbox.Page, error) {
+func (q unvacuumedQueue) Next(ctx context.Context, lanes []outboxtable.Lane, after int64, limit int) (outboxtable.Page, error) {
 	p, err := q.Queue.Next(ctx, lanes, after, min(limit, 50))
 	q.u.listed.Add(int64(len(p.Rows)))
 	pass(time.Duration(len(p.Rows)) * 100 * time.Microsecond)
@@ -45,7 +45,7 @@ func TestRechecksPassRowsInMemoryQuickly(t *testing.T) {
 		late := l.begin()
 		l.to(late, "late", "late")
 		l.addTo("orders", many("k", 4000)...)
-		u := &unvacuumed{Backend: l.store}
+		u := &unvacuumed{Store: l.store}
 		p := &recorder{delay: func() time.Duration { return 100 * time.Millisecond }}
 		defer l.relayOver(u, p, outbox.RelayConfig{Batch: 10})()
 		pass(time.Second)
@@ -69,7 +69,7 @@ func TestRechecksDuringABacklog(t *testing.T) {
 		late := l.begin()
 		l.to(late, "late", "late")
 		l.addTo("orders", many("k", n)...)
-		u := &unvacuumed{Backend: l.store}
+		u := &unvacuumed{Store: l.store}
 		p := &recorder{delay: func() time.Duration { return 20 * time.Millisecond }}
 		defer l.relayOver(u, p, outbox.RelayConfig{Batch: 10})()
 		pass(200 * time.Millisecond)
@@ -90,19 +90,28 @@ func TestRechecksDuringABacklog(t *testing.T) {
 
 // A sluggish backend takes long for each list while slow is set.
 type sluggish struct {
-	outbox.Backend
+	*memtest.Store
 	slow atomic.Bool
 }
 
 type sluggishQueue struct {
-	outbox.Queue
+	outboxtable.Queue
 	s *sluggish
 }
 
-func (s *sluggish) OutboxQueue() outbox.Queue { return sluggishQueue{s.Backend.OutboxQueue(), s} }
+func (s *sluggish) OutboxQueue() outboxtable.Queue {
+	return sluggishQueue{s.Store.OutboxQueue(), s}
+}
 
-func (q sluggishQueue) Next(ctx context.Context, lanes []outbox.Lane, after int64, limit int) (outbox.Page, error) {
-	p, err := q.Queue.Next(ctx, lanes, after, limit)
+func (q sluggishQueue) Next(ctx context.Context, lanes []outboxtable.Lane, after int64, limit int) (outboxtable.Page, error) {
+	return q.answer(q.Queue.Next(ctx, lanes, after, limit))
+}
+
+func (q sluggishQueue) NextComplete(ctx context.Context, lanes []outboxtable.Lane, after, last int64, limit int) (outboxtable.Page, error) {
+	return q.answer(q.Queue.NextComplete(ctx, lanes, after, last, limit))
+}
+
+func (q sluggishQueue) answer(p outboxtable.Page, err error) (outboxtable.Page, error) {
 	if q.s.slow.Load() {
 		pass(20 * time.Second)
 	}
@@ -120,7 +129,7 @@ func TestASlowRecheckDelaysLateRowsOnlyBriefly(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := newLab(t)
 				l.addTo("orders", "first")
-				s := &sluggish{Backend: l.store}
+				s := &sluggish{Store: l.store}
 				s.slow.Store(true)
 				defer l.relayOver(s, &recorder{}, outbox.RelayConfig{})()
 				pass(time.Minute)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 const (
@@ -17,7 +19,7 @@ const (
 )
 
 // addResult lets a result wait until it is recorded.
-func (l *loop) addResult(s Settled) {
+func (l *loop) addResult(s outboxtable.Settled) {
 	l.resultBytes += s.Size
 	l.results = append(l.results, s)
 }
@@ -59,7 +61,7 @@ func (l *loop) record() {
 
 // handleRecorded follows a call of Settle that succeeded. lost is how many results the table
 // did not take.
-func (l *loop) handleRecorded(batch []Settled, lost int) {
+func (l *loop) handleRecorded(batch []outboxtable.Settled, lost int) {
 	if lost > 0 && !l.health.standstill().Recovering() {
 		l.config.Logger.Warn("yekbar/outbox: some results were not recorded: the relay's lease had ended, or a person had changed the messages",
 			"relay", l.config.Name, "messages", lost)
@@ -87,7 +89,7 @@ func (l *loop) handleRecorded(batch []Settled, lost int) {
 }
 
 // forgetRecorded removes a row from memory after its result was recorded.
-func (l *loop) forgetRecorded(s Settled) {
+func (l *loop) forgetRecorded(s outboxtable.Settled) {
 	key := s.Message.OrderingKey
 
 	// If Wake has released the row for its retry already, the scan must go back to the row. A row

@@ -13,37 +13,46 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
 // A watched backend counts how often rows are listed. It can also delay calls of
 // Lease.
 type watched struct {
-	outbox.Backend
+	*memtest.Store
 	lists      atomic.Int64
 	delayLease atomic.Pointer[chan struct{}] // until it is closed
 }
 
 type watchedQueue struct {
-	outbox.Queue
+	outboxtable.Queue
 	w *watched
 }
 
-func (w *watched) OutboxQueue() outbox.Queue { return watchedQueue{w.Backend.OutboxQueue(), w} }
+func (w *watched) OutboxQueue() outboxtable.Queue {
+	return watchedQueue{w.Store.OutboxQueue(), w}
+}
 
-func (q watchedQueue) Next(ctx context.Context, lanes []outbox.Lane, after int64, limit int) (outbox.Page, error) {
+func (q watchedQueue) Next(ctx context.Context, lanes []outboxtable.Lane, after int64, limit int) (outboxtable.Page, error) {
 	q.w.lists.Add(1)
 	return q.Queue.Next(ctx, lanes, after, limit)
 }
 
-func (q watchedQueue) NextOf(ctx context.Context, lane outbox.Lane, key string, after int64, limit int) (outbox.Page, error) {
+func (q watchedQueue) NextComplete(ctx context.Context, lanes []outboxtable.Lane, after, last int64, limit int) (outboxtable.Page, error) {
+	q.w.lists.Add(1)
+	return q.Queue.NextComplete(ctx, lanes, after, last, limit)
+}
+
+func (q watchedQueue) NextOf(ctx context.Context, lane outboxtable.Lane, key string, after int64, limit int) (outboxtable.Page, error) {
 	if q.w.lists.Add(1) > 10_000 { // without an error no time would pass
-		return outbox.Page{}, errors.New("rows were listed too often")
+		return outboxtable.Page{}, errors.New("rows were listed too often")
 	}
 	return q.Queue.NextOf(ctx, lane, key, after, limit)
 }
 
-func (q watchedQueue) Lease(ctx context.Context, relay string, release []int, d time.Duration) (outbox.Leases, error) {
+func (q watchedQueue) Lease(ctx context.Context, relay string, release []int, d time.Duration) (outboxtable.Leases, error) {
 	if c := q.w.delayLease.Load(); c != nil {
 		<-*c
 	}
@@ -140,7 +149,7 @@ func TestStaleRelay(t *testing.T) {
 			}
 			return e
 		}}
-		w := &watched{Backend: l.store}
+		w := &watched{Store: l.store}
 		config := outbox.RelayConfig{Lease: 2 * time.Second, MaxAttempts: 1}
 		stopStale := l.relayOver(w, stale, config)
 		l.add("a", "b")
@@ -158,8 +167,8 @@ func TestStaleRelay(t *testing.T) {
 		close(answered)
 		pass(time.Second)
 		var left []string
-		for row, err := range l.store.OutboxQueue().(outbox.OperatorQueue).Rows(t.Context(), outbox.Filter{}) {
-			if err != nil || row.State != outbox.Waiting || row.Attempts != 0 || row.Held {
+		for row, err := range l.store.OutboxQueue().Rows(t.Context(), outboxtable.Filter{}) {
+			if err != nil || row.State != outboxtable.Waiting || row.Attempts != 0 || row.Held {
 				t.Errorf("%+v, %v", row, err)
 			}
 			left = append(left, string(row.Message.Payload))
@@ -193,7 +202,7 @@ func TestRefusedRowIsNoHotLoop(t *testing.T) {
 			return nil
 		}}
 		l.addDifferent(100)
-		w := &watched{Backend: l.store}
+		w := &watched{Store: l.store}
 		defer l.relayOver(w, p, outbox.RelayConfig{})()
 		pass(10 * time.Second)
 		if got := p.payloads(); len(got) != 99 {

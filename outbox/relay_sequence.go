@@ -1,12 +1,16 @@
 package outbox
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
+)
 
 // A sequence is the messages of one ordering key for one destination. They are
 // published in the order of their positions.
 type sequence struct {
 	key        string
-	lane       Lane
+	lane       outboxtable.Lane
 	to         *destination
 	entries    []*entry // the waiting entries, in order
 	publishing bool     // a call of Publish has messages of the sequence; the entries wait for its end
@@ -23,7 +27,7 @@ type sequence struct {
 }
 
 // sequence returns the sequence of an ordering key. If there is none, it makes one.
-func (d *destination) sequence(key string, lane Lane) *sequence {
+func (d *destination) sequence(key string, lane outboxtable.Lane) *sequence {
 	s := d.sequences[key]
 	if s == nil {
 		s = &sequence{key: key, to: d}

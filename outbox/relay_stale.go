@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 // staleAfter is how long a relay trusts a row in its memory. During an outage rows wait there
@@ -14,12 +16,12 @@ const staleAfter = 2 * time.Second
 // outside the loop. If the database doesn't answer in time, the entries are published.
 func (l *loop) findGone(ctx context.Context, entries []*entry) map[int64]bool {
 	// Each stale row counts as gone, unless Read returns it.
-	var stale []*Row
+	var stale []*outboxtable.Row
 	gone := map[int64]bool{}
 	fresh := time.Now().Add(-staleAfter)
 	for _, e := range entries {
 		if e.readAt.Before(fresh) {
-			stale = append(stale, &Row{Position: e.Position, Lane: e.Lane})
+			stale = append(stale, &outboxtable.Row{Position: e.Position, Lane: e.Lane})
 			gone[e.Position] = true
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -42,7 +43,7 @@ func TestMessagesErasedOrDiscardedDuringAnOutageAreNotSent(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if err := l.store.OutboxQueue().(outbox.OperatorQueue).Discard(t.Context(), 3, by); err != nil {
+			if err := l.store.OutboxQueue().Discard(t.Context(), 3, storage.AnyVersion, by); err != nil {
 				t.Fatal(err)
 			}
 			pass(3 * time.Second)

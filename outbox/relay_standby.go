@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/records/destinations"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 // A relay that is refused at its start ends. A running relay is refused after a person has confirmed
@@ -89,7 +90,7 @@ func (l *loop) leaveToStandBy() {
 		return
 	}
 
-	publishes := l.publishing != [Lanes]int{}
+	publishes := l.publishing != [outboxtable.Lanes]int{}
 	busy := publishes || len(l.results) > 0 || l.recording
 	if !busy && !l.leasing {
 		l.leaveLanes(func() { l.share = 0 })

@@ -18,7 +18,10 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
+	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -58,12 +61,11 @@ type sent struct {
 
 type storm struct {
 	*lab
-	about   string
-	random  *rand.Rand // the test's own goroutine's
-	backlog bool       // the store's queue is an outbox.BacklogQueue
-	config  outbox.RelayConfig
-	to      map[string]*recorder // by the first part of the topic
-	calls   atomic.Int64
+	about  string
+	random *rand.Rand // the test's own goroutine's
+	config outbox.RelayConfig
+	to     map[string]*recorder // by the first part of the topic
+	calls  atomic.Int64
 
 	mu       sync.Mutex
 	fate     *rand.Rand
@@ -88,7 +90,6 @@ func newStorm(t *testing.T, seed uint64) *storm {
 		lab: newLab(t), random: r, fate: rand.New(rand.NewPCG(seed, 2)),
 		sent: map[string]*sent{}, order: map[string][]string{}, to: map[string]*recorder{},
 	}
-	s.backlog = seed%2 == 0
 	keeps := pick(r, false, true)
 	began := time.Now()
 	outage := time.Duration(1+r.IntN(300)) * time.Second
@@ -144,18 +145,20 @@ func (s *storm) chance(percent int) bool {
 
 // A registry remembers which messages the relays declare dead.
 type registry struct {
-	outbox.Backend
+	*memtest.Store
 	s *storm
 }
 
 type registryQueue struct {
-	outbox.Queue
+	outboxtable.Queue
 	s *storm
 }
 
-func (r registry) OutboxQueue() outbox.Queue { return registryQueue{r.Backend.OutboxQueue(), r.s} }
+func (r registry) OutboxQueue() outboxtable.Queue {
+	return registryQueue{r.Store.OutboxQueue(), r.s}
+}
 
-func (q registryQueue) Settle(ctx context.Context, settled []outbox.Settled, keep bool) (int, error) {
+func (q registryQueue) Settle(ctx context.Context, settled []outboxtable.Settled, keep bool) (int, error) {
 	q.s.mu.Lock()
 	for _, dead := range settled {
 		if dead.Dead && q.s.config.GoOn {
@@ -182,7 +185,7 @@ func (s *storm) called() {
 
 func (s *storm) start() *running {
 	s.t.Helper()
-	r, err := outbox.NewRelay(faulty{registry{s.store, s}, s.backlog, func(percent int) bool {
+	r, err := outbox.NewRelay(faulty{registry{s.store, s}, func(percent int) bool {
 		if percent == 20 { // each call of the database asks for this once
 			s.called()
 		}
@@ -301,29 +304,29 @@ func (s *storm) add(ms []*yekbar.Message, at time.Time, open time.Duration, back
 
 // operate retries and discards some rows, as a person would.
 func (s *storm) operate(r *rand.Rand) (dead int) {
-	queue := s.store.OutboxQueue().(outbox.OperatorQueue)
+	queue := s.store.OutboxQueue()
 	by := yekbar.Actor{Name: "ada", Reason: "storm"}
-	for row, err := range queue.Rows(context.Background(), outbox.Filter{}) {
+	for row, err := range queue.Rows(context.Background(), outboxtable.Filter{}) {
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		if row.State == outbox.Sent || row.State == outbox.Waiting && (s.calmed() || r.IntN(100) > 0) {
+		if row.State == outboxtable.Sent || row.State == outboxtable.Waiting && (s.calmed() || r.IntN(100) > 0) {
 			continue
 		}
 		s.mu.Lock()
 		m := s.sent[string(row.Message.Payload)]
-		discard := r.IntN(10) == 0 || row.State == outbox.Dead && m.topic == "nowhere"
-		if row.State == outbox.Dead {
+		discard := r.IntN(10) == 0 || row.State == outboxtable.Dead && m.topic == "nowhere"
+		if row.State == outboxtable.Dead {
 			dead++
 		}
 		m.discarded = m.discarded || discard
 		s.mu.Unlock()
 		if discard {
-			err = queue.Discard(context.Background(), row.Position, by)
+			err = queue.Discard(context.Background(), row.Position, storage.AnyVersion, by)
 		} else {
-			err = queue.Retry(context.Background(), row.Position, by)
+			err = queue.Retry(context.Background(), row.Position, storage.AnyVersion, by)
 		}
-		if err != nil && !errors.Is(err, outbox.ErrNoRow) {
+		if err != nil && !errors.Is(err, outboxtable.ErrNoRow) {
 			s.t.Error(err)
 		}
 	}
@@ -392,37 +395,26 @@ func (s *storm) check() {
 
 // A faulty backend fails some calls, before or after they had their effect.
 type faulty struct {
-	outbox.Backend
-	backlog bool // its queue is an outbox.BacklogQueue
-	chance  func(percent int) bool
-}
-
-type faultyQueue struct {
-	outbox.Queue
+	registry
 	chance func(percent int) bool
 }
 
-func (f faulty) OutboxQueue() outbox.Queue {
-	q := faultyQueue{f.Backend.OutboxQueue(), f.chance}
-	if f.backlog {
-		return faultyBacklogQueue{q}
-	}
-	return q
+type faultyQueue struct {
+	outboxtable.Queue
+	chance func(percent int) bool
 }
 
-type faultyBacklogQueue struct{ faultyQueue }
-
-func (q faultyBacklogQueue) backlogQueue() outbox.BacklogQueue {
-	return q.Queue.(registryQueue).Queue.(outbox.BacklogQueue)
+func (f faulty) OutboxQueue() outboxtable.Queue {
+	return faultyQueue{f.registry.OutboxQueue(), f.chance}
 }
 
-func (q faultyBacklogQueue) LastPosition(ctx context.Context) (int64, error) {
-	return failing(q.faultyQueue, func() (int64, error) { return q.backlogQueue().LastPosition(ctx) })
+func (q faultyQueue) LastPosition(ctx context.Context) (int64, error) {
+	return failing(q, func() (int64, error) { return q.Queue.LastPosition(ctx) })
 }
 
-func (q faultyBacklogQueue) NextComplete(ctx context.Context, lanes []outbox.Lane, after, last int64, limit int) (outbox.Page, error) {
-	return failing(q.faultyQueue, func() (outbox.Page, error) {
-		return q.backlogQueue().NextComplete(ctx, lanes, after, last, limit)
+func (q faultyQueue) NextComplete(ctx context.Context, lanes []outboxtable.Lane, after, last int64, limit int) (outboxtable.Page, error) {
+	return failing(q, func() (outboxtable.Page, error) {
+		return q.Queue.NextComplete(ctx, lanes, after, last, limit)
 	})
 }
 
@@ -442,26 +434,26 @@ func failing[T any](q faultyQueue, call func() (T, error)) (result T, err error)
 	return done, err
 }
 
-func (q faultyQueue) Lease(ctx context.Context, relay string, release []int, d time.Duration) (outbox.Leases, error) {
-	return failing(q, func() (outbox.Leases, error) { return q.Queue.Lease(ctx, relay, release, d) })
+func (q faultyQueue) Lease(ctx context.Context, relay string, release []int, d time.Duration) (outboxtable.Leases, error) {
+	return failing(q, func() (outboxtable.Leases, error) { return q.Queue.Lease(ctx, relay, release, d) })
 }
 
-func (q faultyQueue) Next(ctx context.Context, lanes []outbox.Lane, after int64, limit int) (outbox.Page, error) {
-	return failing(q, func() (outbox.Page, error) { return q.Queue.Next(ctx, lanes, after, limit) })
+func (q faultyQueue) Next(ctx context.Context, lanes []outboxtable.Lane, after int64, limit int) (outboxtable.Page, error) {
+	return failing(q, func() (outboxtable.Page, error) { return q.Queue.Next(ctx, lanes, after, limit) })
 }
 
-func (q faultyQueue) NextOf(ctx context.Context, lane outbox.Lane, key string, after int64, limit int) (outbox.Page, error) {
-	return failing(q, func() (outbox.Page, error) { return q.Queue.NextOf(ctx, lane, key, after, limit) })
+func (q faultyQueue) NextOf(ctx context.Context, lane outboxtable.Lane, key string, after int64, limit int) (outboxtable.Page, error) {
+	return failing(q, func() (outboxtable.Page, error) { return q.Queue.NextOf(ctx, lane, key, after, limit) })
 }
 
-func (q faultyQueue) Wake(ctx context.Context, lanes []outbox.Lane) (outbox.Woken, error) {
-	return failing(q, func() (outbox.Woken, error) { return q.Queue.Wake(ctx, lanes) })
+func (q faultyQueue) Wake(ctx context.Context, lanes []outboxtable.Lane) (outboxtable.Woken, error) {
+	return failing(q, func() (outboxtable.Woken, error) { return q.Queue.Wake(ctx, lanes) })
 }
 
-func (q faultyQueue) Read(ctx context.Context, listed []*outbox.Row) ([]*outbox.Row, error) {
-	return failing(q, func() ([]*outbox.Row, error) { return q.Queue.Read(ctx, listed) })
+func (q faultyQueue) Read(ctx context.Context, listed []*outboxtable.Row) ([]*outboxtable.Row, error) {
+	return failing(q, func() ([]*outboxtable.Row, error) { return q.Queue.Read(ctx, listed) })
 }
 
-func (q faultyQueue) Settle(ctx context.Context, ss []outbox.Settled, keep bool) (int, error) {
+func (q faultyQueue) Settle(ctx context.Context, ss []outboxtable.Settled, keep bool) (int, error) {
 	return failing(q, func() (int, error) { return q.Queue.Settle(ctx, ss, keep) })
 }

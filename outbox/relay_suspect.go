@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 // One message may break a connection, or the receiver itself. That looks like an outage, and the
@@ -55,7 +56,7 @@ type trials struct {
 	largestConfirmed int       // in bytes
 }
 
-func (t *trials) has(row *Row) bool { return t.suspects[row.Position] != nil }
+func (t *trials) has(row *outboxtable.Row) bool { return t.suspects[row.Position] != nil }
 
 // suspect notes the failure of a message, and makes it a suspect if it is none yet.
 func (t *trials) suspect(e *entry, err error) *suspect {
@@ -176,15 +177,15 @@ func (l *loop) startTrial(d *destination, now time.Time) {
 		return
 	}
 
-	isDue := func(row *Row) bool {
+	isDue := func(row *outboxtable.Row) bool {
 		return t.has(row) && (d.available(row) || d.topics[row.Message.Topic].allowsTrial)
 	}
-	due := slices.DeleteFunc(l.waitingSuspects(d), func(row *Row) bool { return !isDue(row) })
+	due := slices.DeleteFunc(l.waitingSuspects(d), func(row *outboxtable.Row) bool { return !isDue(row) })
 	if len(due) == 0 {
 		return
 	}
 
-	t.reserved = slices.ContainsFunc(due, func(row *Row) bool { return t.suspects[row.Position].hadHangUp() })
+	t.reserved = slices.ContainsFunc(due, func(row *outboxtable.Row) bool { return t.suspects[row.Position].hadHangUp() })
 	if t.reserved && d.calls > 0 {
 		return
 	}
@@ -197,7 +198,7 @@ func (l *loop) startTrial(d *destination, now time.Time) {
 
 // waitingSuspects returns the suspects that a call of Publish can take now. It forgets those that
 // are long overdue: they were discarded, or another relay has sent them.
-func (l *loop) waitingSuspects(d *destination) (rows []*Row) {
+func (l *loop) waitingSuspects(d *destination) (rows []*outboxtable.Row) {
 	t := &d.trials
 	anyInMemory := false
 	for position, s := range t.suspects {

@@ -13,6 +13,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
@@ -113,12 +116,12 @@ func pass(d time.Duration) {
 // A lab is a store in memory with an outbox.
 type lab struct {
 	t     *testing.T
-	store *memstore.Store
+	store *memtest.Store
 	box   *outbox.Outbox[*memstore.Tx]
 }
 
 func newLab(t *testing.T) *lab {
-	s := memstore.New()
+	s := memtest.New()
 	box, err := outbox.New(s, outbox.Config{})
 	if err != nil {
 		t.Fatal(err)
@@ -186,7 +189,17 @@ func (l *lab) relayOver(b outbox.Backend, p broker.Publisher, c outbox.RelayConf
 	}
 }
 
-func (l *lab) stats() outbox.Stats {
+// A queueStore is a store with another queue.
+type queueStore struct {
+	*memtest.Store
+	queue outboxtable.Queue
+}
+
+func (s queueStore) OutboxQueue() outboxtable.Queue { return s.queue }
+
+func (l *lab) storeWith(q outboxtable.Queue) queueStore { return queueStore{l.store, q} }
+
+func (l *lab) stats() outboxtable.Stats {
 	l.t.Helper()
 	s, err := l.store.OutboxQueue().Stats(context.Background())
 	if err != nil {
@@ -313,13 +326,13 @@ func TestDeadHead(t *testing.T) {
 				if s := l.stats(); s.Dead != 1 {
 					t.Fatalf("%+v", s)
 				}
-				queue := l.store.OutboxQueue().(outbox.OperatorQueue)
+				queue := l.store.OutboxQueue()
 				fit = true
-				for row, err := range queue.Rows(t.Context(), outbox.Filter{State: outbox.Dead}) {
+				for row, err := range queue.Rows(t.Context(), outboxtable.Filter{State: outboxtable.Dead}) {
 					if err != nil || row.Attempts != 1 || len(row.Errors) != 1 {
 						t.Errorf("%+v, %v", row, err)
 					}
-					if err := queue.Retry(t.Context(), row.Position, yekbar.Actor{Name: "ada", Reason: "limit raised"}); err != nil {
+					if err := queue.Retry(t.Context(), row.Position, storage.AnyVersion, yekbar.Actor{Name: "ada", Reason: "limit raised"}); err != nil {
 						t.Fatal(err)
 					}
 				}

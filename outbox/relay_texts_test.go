@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -26,7 +27,7 @@ func TestAPublishersErrorIsCutAndEscaped(t *testing.T) {
 			t.Errorf("the log has %d bytes: %.300q", len(log), log)
 		}
 		var stored []string
-		for row, err := range l.store.OutboxQueue().(outbox.OperatorQueue).Rows(t.Context(), outbox.Filter{}) {
+		for row, err := range l.store.OutboxQueue().Rows(t.Context(), outboxtable.Filter{}) {
 			if err != nil {
 				t.Fatal(err)
 			}

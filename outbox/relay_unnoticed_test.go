@@ -8,28 +8,27 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
-// A lateWake is a store whose first Wake gets no answer, and takes effect later.
+// A lateWake is a queue whose first Wake gets no answer, and takes effect later.
 type lateWake struct {
-	outbox.Backend
-	outbox.Queue
+	outboxtable.Queue
 	calls   int
 	isTime  func() bool
 	arrived func() // called once
 }
 
-func (q *lateWake) OutboxQueue() outbox.Queue { return q }
-
-func (q *lateWake) Wake(ctx context.Context, lanes []outbox.Lane) (outbox.Woken, error) {
+func (q *lateWake) Wake(ctx context.Context, lanes []outboxtable.Lane) (outboxtable.Woken, error) {
 	if q.calls++; q.calls == 1 {
-		return outbox.Woken{}, yekbar.ErrCommitUnknown
+		return outboxtable.Woken{}, yekbar.ErrCommitUnknown
 	}
 	woken, err := q.Queue.Wake(ctx, lanes)
 	if q.arrived != nil && q.isTime() {
 		q.arrived()
-		q.arrived, woken = nil, outbox.Woken{} // the late one has released the rows
+		q.arrived, woken = nil, outboxtable.Woken{} // the late one has released the rows
 	}
 	return woken, err
 }
@@ -43,15 +42,15 @@ func TestWakeArrivesLate(t *testing.T) {
 			err, refusal = refusal, nil
 			return err
 		}
-		defer l.relayOver(&lateWake{
-			Backend: l.store, Queue: l.store.OutboxQueue(),
+		defer l.relayOver(l.storeWith(&lateWake{
+			Queue:  l.store.OutboxQueue(),
 			isTime: func() bool { return len(p.payloads()) > 0 && l.stats().HeldKeys == 0 },
 			arrived: func() {
 				tx := l.begin()
 				l.to(tx, "a", "new")
 				l.commit(tx)
 			},
-		}, p, outbox.RelayConfig{})()
+		}), p, outbox.RelayConfig{})()
 		pass(time.Second)
 		l.add("a", "a")
 		l.drain(time.Hour)
@@ -59,36 +58,32 @@ func TestWakeArrivesLate(t *testing.T) {
 	})
 }
 
-// A changingQueue is a store in which something happens just before some calls.
+// A changingQueue is a queue in which something happens just before some calls.
 type changingQueue struct {
-	outbox.Backend
-	outbox.Queue
-	outbox.BacklogQueue
+	outboxtable.Queue
 	before func(call string, after int64) error
 }
 
-func (q changingQueue) OutboxQueue() outbox.Queue { return q }
-
-func (q changingQueue) Wake(ctx context.Context, lanes []outbox.Lane) (outbox.Woken, error) {
+func (q changingQueue) Wake(ctx context.Context, lanes []outboxtable.Lane) (outboxtable.Woken, error) {
 	if err := q.before("wake", 0); err != nil {
-		return outbox.Woken{}, err
+		return outboxtable.Woken{}, err
 	}
 	return q.Queue.Wake(ctx, lanes)
 }
 
-func (q changingQueue) Next(ctx context.Context, lanes []outbox.Lane, after int64, _ int) (outbox.Page, error) {
+func (q changingQueue) Next(ctx context.Context, lanes []outboxtable.Lane, after int64, _ int) (outboxtable.Page, error) {
 	err := q.before("list", after)
 	p, listErr := q.Queue.Next(ctx, lanes, after, 2)
 	return p, errors.Join(err, listErr)
 }
 
-func (q changingQueue) NextComplete(ctx context.Context, lanes []outbox.Lane, after, last int64, _ int) (outbox.Page, error) {
+func (q changingQueue) NextComplete(ctx context.Context, lanes []outboxtable.Lane, after, last int64, _ int) (outboxtable.Page, error) {
 	err := q.before("list", after)
-	p, listErr := q.BacklogQueue.NextComplete(ctx, lanes, after, last, 2)
+	p, listErr := q.Queue.NextComplete(ctx, lanes, after, last, 2)
 	return p, errors.Join(err, listErr)
 }
 
-func (q changingQueue) Read(ctx context.Context, listed []*outbox.Row) ([]*outbox.Row, error) {
+func (q changingQueue) Read(ctx context.Context, listed []*outboxtable.Row) ([]*outboxtable.Row, error) {
 	err := q.before("read", listed[0].Position)
 	rows, readErr := q.Queue.Read(ctx, listed)
 	return rows, errors.Join(err, readErr)
@@ -96,21 +91,21 @@ func (q changingQueue) Read(ctx context.Context, listed []*outbox.Row) ([]*outbo
 
 // TestAKeyChangesUnnoticed holds or releases a key between two calls of the relay.
 func TestAKeyChangesUnnoticed(t *testing.T) {
-	lane := outbox.Lane{Number: outbox.LaneOf(&yekbar.Message{OrderingKey: "a"}), Token: 1}
-	hold := func(q outbox.Queue, d time.Duration) error { // the first row
-		rows, err := q.Read(t.Context(), []*outbox.Row{{Position: 1, Lane: lane}})
+	lane := outboxtable.Lane{Number: outboxtable.LaneOf(&yekbar.Message{OrderingKey: "a"}), Token: 1}
+	hold := func(q outboxtable.Queue, d time.Duration) error { // the first row
+		rows, err := q.Read(t.Context(), []*outboxtable.Row{{Position: 1, Lane: lane}})
 		if err == nil {
-			_, err = q.Settle(t.Context(), []outbox.Settled{{Row: rows[0], Hold: true, Next: d}}, false)
+			_, err = q.Settle(t.Context(), []outboxtable.Settled{{Row: rows[0], Hold: true, Next: d}}, false)
 		}
 		return err
 	}
-	run := func(name string, want []string, script func(l *lab, q outbox.Queue, call string, at int64) error) {
+	run := func(name string, want []string, script func(l *lab, q outboxtable.Queue, call string, at int64) error) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l, p := newLab(t), &recorder{}
 				q := l.store.OutboxQueue()
 				before := func(call string, at int64) error { return script(l, q, call, at) }
-				defer l.relayOver(changingQueue{l.store, q, q.(outbox.BacklogQueue), before}, p, outbox.RelayConfig{})()
+				defer l.relayOver(l.storeWith(changingQueue{q, before}), p, outbox.RelayConfig{})()
 				pass(time.Second)
 				l.add("a", "a", "a", "a")
 				l.drain(time.Hour)
@@ -119,7 +114,7 @@ func TestAKeyChangesUnnoticed(t *testing.T) {
 		})
 	}
 	step := 0
-	run("a listed row is held before it is read", []string{"1", "2", "3", "4"}, func(_ *lab, q outbox.Queue, call string, _ int64) error {
+	run("a listed row is held before it is read", []string{"1", "2", "3", "4"}, func(_ *lab, q outboxtable.Queue, call string, _ int64) error {
 		if call != "read" || step > 0 {
 			return nil
 		}
@@ -127,7 +122,7 @@ func TestAKeyChangesUnnoticed(t *testing.T) {
 		return hold(q, time.Minute)
 	})
 	step = 0
-	run("a late Wake arrives between two pages of the backlog", []string{"2", "3", "4"}, func(l *lab, q outbox.Queue, call string, at int64) (err error) {
+	run("a late Wake arrives between two pages of the backlog", []string{"2", "3", "4"}, func(l *lab, q outboxtable.Queue, call string, at int64) (err error) {
 		switch {
 		case step == 0 && call == "list" && l.stats().Waiting > 0:
 			step, err = 1, hold(q, time.Hour)
@@ -136,9 +131,9 @@ func TestAKeyChangesUnnoticed(t *testing.T) {
 		case step == 2 && call == "list" && at == 0:
 			step = 3
 		case step == 3 && call == "list" && at > 0:
-			step, err = 4, q.(outbox.OperatorQueue).Discard(t.Context(), 1, yekbar.Actor{Name: "test", Reason: "test"})
+			step, err = 4, q.Discard(t.Context(), 1, storage.AnyVersion, yekbar.Actor{Name: "test", Reason: "test"})
 			if err == nil {
-				_, err = q.Wake(t.Context(), []outbox.Lane{lane})
+				_, err = q.Wake(t.Context(), []outboxtable.Lane{lane})
 			}
 		}
 		return err
@@ -147,18 +142,20 @@ func TestAKeyChangesUnnoticed(t *testing.T) {
 
 // A slowAnswers queue answers Settle long after its COMMIT. Its slow lists make rechecks rare.
 type slowAnswers struct {
-	outbox.Backend
-	outbox.Queue
+	outboxtable.Queue
 }
 
-func (q slowAnswers) OutboxQueue() outbox.Queue { return q }
-
-func (q slowAnswers) Next(ctx context.Context, lanes []outbox.Lane, after int64, limit int) (outbox.Page, error) {
+func (q slowAnswers) Next(ctx context.Context, lanes []outboxtable.Lane, after int64, limit int) (outboxtable.Page, error) {
 	<-time.After(time.Second)
 	return q.Queue.Next(ctx, lanes, after, limit)
 }
 
-func (q slowAnswers) Settle(ctx context.Context, settled []outbox.Settled, keep bool) (int, error) {
+func (q slowAnswers) NextComplete(ctx context.Context, lanes []outboxtable.Lane, after, last int64, limit int) (outboxtable.Page, error) {
+	<-time.After(time.Second)
+	return q.Queue.NextComplete(ctx, lanes, after, last, limit)
+}
+
+func (q slowAnswers) Settle(ctx context.Context, settled []outboxtable.Settled, keep bool) (int, error) {
 	lost, err := q.Queue.Settle(ctx, settled, keep)
 	<-time.After(4 * time.Second)
 	return lost, err
@@ -182,7 +179,7 @@ func TestARetryThatIsDueEarlyWaitsForNoRecheck(t *testing.T) {
 			}}
 			l.add(key)
 			config := outbox.RelayConfig{MaxAttempts: attempts, Backoff: yekbar.Backoff{Min: time.Second, Max: time.Second}}
-			defer l.relayOver(slowAnswers{l.store, l.store.OutboxQueue()}, p, config)()
+			defer l.relayOver(l.storeWith(slowAnswers{l.store.OutboxQueue()}), p, config)()
 			l.drain(time.Hour)
 			if n := len(p.made()); n != attempts {
 				t.Errorf("key %q: %d attempts, want %d", key, n, attempts)

@@ -4,18 +4,20 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 // wakeDue starts a call of Wake if it is due. Wake releases the rows whose time has come: delayed
 // messages, retries, and the rows of held keys. The scan may have passed their positions long ago.
-func (l *loop) wakeDue(lanes []Lane, now time.Time) (started bool) {
+func (l *loop) wakeDue(lanes []outboxtable.Lane, now time.Time) (started bool) {
 	if now.Before(l.wakeAt) {
 		return false
 	}
 
 	l.fetching = true
 	l.call(func() func() {
-		var woken Woken
+		var woken outboxtable.Woken
 		err := l.ask(callWake, func(ctx context.Context) (err error) {
 			woken, err = l.queue.Wake(ctx, lanes)
 			return err
@@ -30,7 +32,7 @@ func (l *loop) wakeDue(lanes []Lane, now time.Time) (started bool) {
 }
 
 // handleWoken schedules the next call of Wake, and places the rows that this call has released.
-func (l *loop) handleWoken(woken Woken, err error) {
+func (l *loop) handleWoken(woken outboxtable.Woken, err error) {
 	l.wakeAt = time.Now().Add(l.poll.pause)
 	if !l.answered(callWake, err) {
 		// The database may have released rows despite the error, or may still do so. The relay
@@ -50,7 +52,7 @@ func (l *loop) handleWoken(woken Woken, err error) {
 		l.readAgain(first.Message.OrderingKey, first.Lane, first.Position-1)
 	}
 
-	slices.SortFunc(woken.Rows, func(a, b *Row) int { return int(a.Position - b.Position) })
+	slices.SortFunc(woken.Rows, func(a, b *outboxtable.Row) int { return int(a.Position - b.Position) })
 	for _, row := range woken.Rows {
 		// The entry of the failed attempt may still be in memory. Then place ignores the row, and
 		// forgetRecorded has it read again.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/push"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -122,7 +123,7 @@ func runStuck(t *testing.T, source *push.Source) *worker.Worker {
 		<-time.After(30 * time.Second)
 		return nil
 	}
-	consumer := must.Get(yekbar.NewConsumer("shop", memstore.New(), stuck, yekbar.Config{Logger: quiet}))
+	consumer := must.Get(yekbar.NewConsumer("shop", memtest.New(), stuck, yekbar.Config{Logger: quiet}))
 	w := must.Get(worker.New(source, consumer, worker.Config{Logger: quiet}))
 
 	var running sync.WaitGroup

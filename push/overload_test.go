@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/push"
@@ -33,7 +34,7 @@ func TestTwiceTheBestRate(t *testing.T) {
 	for _, patience := range []time.Duration{time.Second, 5 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			source := open(t, push.Config{})
-			consumer := must.Get(yekbar.NewConsumer("shop", memstore.New(), handle, yekbar.Config{Logger: quiet}))
+			consumer := must.Get(yekbar.NewConsumer("shop", memtest.New(), handle, yekbar.Config{Logger: quiet}))
 			w := must.Get(worker.New(source, consumer, worker.Config{Concurrency: handlers, Logger: quiet}))
 			defer wait.Start(t.Context(), func(ctx context.Context) { wantError(t, w.Run(ctx), nil) })()
 

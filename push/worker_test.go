@@ -14,6 +14,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/push"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -23,7 +24,7 @@ import (
 // A shop runs a worker in virtual time. A payload tells its handler what to do.
 type shop struct {
 	*worker.Worker
-	store *memstore.Store
+	store *memtest.Store
 	stop  func() error
 
 	mu      sync.Mutex
@@ -32,7 +33,7 @@ type shop struct {
 }
 
 func runShop(t *testing.T, source *push.Source, c worker.Config) *shop {
-	s := &shop{store: memstore.New(), failed: map[string]bool{}}
+	s := &shop{store: memtest.New(), failed: map[string]bool{}}
 	c.Logger = quiet
 	s.Worker = must.Get(worker.New(source, must.Get(yekbar.NewConsumer("shop", s.store, s.handle, yekbar.Config{Retention: time.Hour, Logger: quiet})), c))
 	ctx, cancel := context.WithCancel(t.Context())

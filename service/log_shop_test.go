@@ -16,11 +16,13 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/standstill"
+	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
-	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -46,7 +48,7 @@ type step = func(context.Context) error
 // startLoggedShop needs virtual time.
 func startLoggedShop(t *testing.T, c effect.Config) *loggedShop {
 	s := &loggedShop{
-		t: t, database: &database{Store: memstore.New(), nextStart: make(chan step, 1)}, broker: membroker.New(membroker.Config{Topics: []string{"orders"}}),
+		t: t, database: &database{Store: memtest.New(), nextStart: make(chan step, 1)}, broker: membroker.New(membroker.Config{Topics: []string{"orders"}}),
 		nextHandler: make(chan step, 1), nextCall: make(chan step, 1),
 	}
 	s.Service = service.New[tx](s.database, service.Config{Logger: slog.New(slog.NewTextHandler(s, nil)), Release: "v1"})
@@ -127,7 +129,7 @@ func (s *loggedShop) wantLog(patterns ...string) {
 
 // A database can fail the regular calls of all parts.
 type database struct {
-	*memstore.Store
+	*memtest.Store
 	down       atomic.Bool
 	noMinutes  atomic.Bool // the table of the statistics is missing
 	nextStart  chan step   // runs before the worker records the start of an effect
@@ -151,26 +153,26 @@ func (d *database) MinuteClock(ctx context.Context) (time.Time, error) {
 	return d.Store.MinuteClock(ctx)
 }
 
-func (d *database) Start(ctx context.Context, consumer, id string, within time.Duration) (yekbar.Attempts, error) {
+func (d *database) Start(ctx context.Context, consumer, id string, within time.Duration) (storage.Attempts, error) {
 	if err := runNext(ctx, d.nextStart); err != nil {
-		return yekbar.Attempts{}, err
+		return storage.Attempts{}, err
 	}
 	return d.Store.Start(ctx, consumer, id, within)
 }
 
-func (d *database) OutboxQueue() outbox.Queue { return queue{d.Store.OutboxQueue(), d} }
+func (d *database) OutboxQueue() outboxtable.Queue { return queue{d.Store.OutboxQueue(), d} }
 
 type queue struct {
-	outbox.Queue
+	outboxtable.Queue
 	of *database
 }
 
-func (q queue) Lease(ctx context.Context, relay string, release []int, d time.Duration) (outbox.Leases, error) {
+func (q queue) Lease(ctx context.Context, relay string, release []int, d time.Duration) (outboxtable.Leases, error) {
 	if q.of.takesLanes.Swap(false) {
-		return outbox.Leases{}, nil
+		return outboxtable.Leases{}, nil
 	}
 	if q.of.down.Load() {
-		return outbox.Leases{}, yekbar.ErrUnavailable
+		return outboxtable.Leases{}, yekbar.ErrUnavailable
 	}
 	return q.Queue.Lease(ctx, relay, release, d)
 }

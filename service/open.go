@@ -68,7 +68,7 @@ func (s *Service[Tx]) tryLateSources(ctx context.Context) {
 // your own, such as a migration; Run waits by itself. It returns at once if the server refuses,
 // for example the password.
 func (s *Service[Tx]) AwaitDatabase(ctx context.Context) error {
-	if err := late.AwaitDatabase(ctx, s.log(), s.can.Migrator); err != nil {
+	if err := late.AwaitDatabase(ctx, s.log(), s.migrator); err != nil {
 		return fmt.Errorf("yekbar/service: connecting to the database: %w", err)
 	}
 	return nil

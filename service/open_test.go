@@ -18,11 +18,12 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
-	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -197,7 +198,7 @@ func TestALateSourceIsCheckedLikeAnother(t *testing.T) {
 			l.Consume("a", from, nothing, yekbar.Config{}, worker.Config{Order: worker.ByKey})
 		},
 		"read the same source": func(l lab, from broker.Source) {
-			other, err := yekbar.NewConsumer("b", memstore.New(), nothing, yekbar.Config{})
+			other, err := yekbar.NewConsumer("b", memtest.New(), nothing, yekbar.Config{})
 			l.ok(err)
 			l.Worker(l.broker.Source("orders"), other, worker.Config{})
 			l.Consume("a", from, nothing, yekbar.Config{}, worker.Config{})
@@ -220,7 +221,7 @@ func TestALateSourceIsCheckedLikeAnother(t *testing.T) {
 
 // A slowStore meets a fault in one of its first requests.
 type slowStore struct {
-	*memstore.Store
+	*memtest.Store
 	storage.Migrator
 	version, check, lease fault
 }
@@ -231,16 +232,18 @@ func (s *slowStore) SchemaVersion(ctx context.Context) (have, want int, err erro
 	return 0, 0, s.version.meet(ctx)
 }
 
-func (s *slowStore) OutboxQueue() outbox.Queue { return slowQueue{s.Store.OutboxQueue(), &s.lease} }
+func (s *slowStore) OutboxQueue() outboxtable.Queue {
+	return slowQueue{s.Store.OutboxQueue(), &s.lease}
+}
 
 type slowQueue struct {
-	outbox.Queue
+	outboxtable.Queue
 	lease *fault
 }
 
-func (q slowQueue) Lease(ctx context.Context, relay string, keep []int, d time.Duration) (outbox.Leases, error) {
+func (q slowQueue) Lease(ctx context.Context, relay string, keep []int, d time.Duration) (outboxtable.Leases, error) {
 	if err := q.lease.meet(ctx); err != nil {
-		return outbox.Leases{}, err
+		return outboxtable.Leases{}, err
 	}
 	return q.Queue.Lease(ctx, relay, keep, d)
 }

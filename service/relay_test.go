@@ -11,15 +11,15 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
-	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
 // A slowRefusal is a store in which the relay's refusal takes some time.
 type slowRefusal struct {
-	*memstore.Store
+	*memtest.Store
 	takes time.Duration
 }
 
@@ -64,7 +64,7 @@ func TestARefusedServiceAddsNoMessage(t *testing.T) {
 
 // A slowAdmission is a store in which relays get no answer until a certain time.
 type slowAdmission struct {
-	*memstore.Store
+	*memtest.Store
 	until time.Time
 }
 

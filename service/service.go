@@ -11,8 +11,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/parts/late"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/worker"
@@ -56,9 +56,9 @@ type databaseWatcher interface {
 // A Service is the parts of one process, over one store. Add the parts from one goroutine,
 // and then call Run. Adding a part after that panics, because it would never run.
 type Service[Tx any] struct {
-	store  yekbar.Store[Tx]
-	can    *abilities.Set
-	config Config
+	store    yekbar.Store[Tx]
+	migrator storage.Migrator // nil for memstore
+	config   Config
 
 	parts   [stages][]worker.Runner
 	workers []*worker.Worker
@@ -89,9 +89,10 @@ type closer = func(context.Context) error
 // New returns a service without parts. It neither migrates nor closes the store.
 func New[Tx any](store yekbar.Store[Tx], c Config) *Service[Tx] {
 	c.RequestGrace = cmp.Or(c.RequestGrace, 20*time.Second)
-	s := &Service[Tx]{store: store, can: abilities.Of(store), config: c, names: map[string]string{}}
+	s := &Service[Tx]{store: store, config: c, names: map[string]string{}}
+	s.migrator, _ = yekbar.Find[storage.Migrator](store)
 	s.checks.log = s.log()
-	s.checks.all = append(s.checks.all, func(ctx context.Context) error { return late.Ping(ctx, s.can.Migrator) })
+	s.checks.all = append(s.checks.all, func(ctx context.Context) error { return late.Ping(ctx, s.migrator) })
 	s.add(consumers, &s.checks)
 	if c.RequestGrace < 0 {
 		s.Check(fmt.Errorf("yekbar/service: Config.RequestGrace is %v: use a positive time, or 0 for 20 s", c.RequestGrace))

@@ -23,6 +23,7 @@ import (
 	"github.com/yekbar-go/yekbar/console"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
@@ -38,12 +39,12 @@ type tx = *memstore.Tx
 type lab struct {
 	*service.Service[tx]
 	t      *testing.T
-	store  *memstore.Store
+	store  *memtest.Store
 	broker *membroker.Broker
 }
 
 func newLab(t *testing.T, c service.Config) lab {
-	store := memstore.New()
+	store := memtest.New()
 	c.Logger = slog.New(slog.DiscardHandler)
 	return lab{service.New(store, c), t, store, membroker.New(membroker.Config{Topics: []string{"orders", "stock"}})}
 }

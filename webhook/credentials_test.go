@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -27,7 +28,7 @@ import (
 type gateway struct {
 	t      *testing.T
 	source *webhook.Source
-	store  *memstore.Store
+	store  *memtest.Store
 
 	mu      sync.Mutex
 	given   []yekbar.Header // to the handler, in each attempt
@@ -36,7 +37,7 @@ type gateway struct {
 
 func startGateway(t *testing.T, c yekbar.Config) *gateway {
 	c.Logger = slog.New(slog.DiscardHandler)
-	g := &gateway{t: t, store: memstore.New()}
+	g := &gateway{t: t, store: memtest.New()}
 	g.source = must.Get(webhook.New(webhook.Config{Topic: "events", Unsigned: "a test", Logger: c.Logger}))
 
 	repairedAt := time.Now().Add(time.Minute)

@@ -13,8 +13,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/outbox"
-	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/webhook"
 )
 
@@ -125,7 +125,7 @@ func relayThroughRefusals(t *testing.T, status int, lasts time.Duration) {
 		}
 		return http.StatusNoContent, ""
 	})})
-	store := memstore.New()
+	store := memtest.New()
 	box, err := outbox.New(store, outbox.Config{})
 	if err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -51,7 +52,7 @@ type service struct {
 	*worker.Worker
 	t       *testing.T
 	source  *webhook.Source
-	store   *memstore.Store
+	store   *memtest.Store
 	stop    context.CancelFunc
 	release atomic.Pointer[behaviour]
 
@@ -65,7 +66,7 @@ type service struct {
 
 func startService(t *testing.T, c worker.Config, release behaviour) *service {
 	quiet := slog.New(slog.DiscardHandler)
-	s := &service{t: t, store: memstore.New(), patience: 10 * time.Second, answers: map[int]int{}}
+	s := &service{t: t, store: memtest.New(), patience: 10 * time.Second, answers: map[int]int{}}
 	s.deploy(release)
 	s.source = must.Get(webhook.New(webhook.Config{Topic: "events", Format: webhook.GitHub, Unsigned: "a test", Logger: quiet}))
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/webhook"
 )
@@ -32,7 +33,7 @@ func TestStripeRepeatWithAnotherCountIsADuplicate(t *testing.T) {
 	}
 	earlier := func(m *yekbar.Message) []byte { return (&yekbar.Message{Payload: m.Payload}).Fingerprint() }
 	for name, fingerprint := range map[string]func(*yekbar.Message) []byte{"this release": nil, "an earlier release": earlier} {
-		store := memstore.New()
+		store := memtest.New()
 		consumer := func(f func(*yekbar.Message) []byte) *yekbar.Consumer[*memstore.Tx] {
 			c, err := yekbar.NewConsumer("till", store, doNothing, yekbar.Config{Fingerprint: f})
 			if err != nil {

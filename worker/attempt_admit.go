@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // enter waits until the attempt may begin: for the limit of handlers, for the breaker, and for a
@@ -123,7 +124,7 @@ func (a *attempt) check(j *job) (result jobResult, decided bool) {
 	}
 
 	if j.undecodable != nil {
-		attempts := yekbar.Attempts{Failed: j.deliveries()}
+		attempts := storage.Attempts{Failed: j.deliveries()}
 		return w.setAside(ctx, j, yekbar.ReasonUndecodable, j.undecodable, attempts), true
 	}
 

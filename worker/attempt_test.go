@@ -11,6 +11,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -218,28 +221,28 @@ func (l *lab) startOver(store yekbar.Store[*memstore.Tx], h handler, c worker.Co
 
 // A faultyStore fails as often as its counters say.
 type faultyStore struct {
-	*memstore.Store
+	*memtest.Store
 	startLost, holdRefused, failureHangs, beginRefused atomic.Int64
 
 	lockedUntil time.Time // Claim doesn't answer before then
 }
 
-func (s *faultyStore) Start(ctx context.Context, consumer, id string, within time.Duration) (yekbar.Attempts, error) {
+func (s *faultyStore) Start(ctx context.Context, consumer, id string, within time.Duration) (storage.Attempts, error) {
 	a, err := s.Store.Start(ctx, consumer, id, within)
 	if id == "m-1" && !a.Running && within > 0 && s.startLost.Add(-1) >= 0 {
-		return yekbar.Attempts{}, yekbar.ErrCommitUnknown
+		return storage.Attempts{}, yekbar.ErrCommitUnknown
 	}
 	return a, err
 }
 
-func (s *faultyStore) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
+func (s *faultyStore) Hold(ctx context.Context, h *yekbar.HeldMessage, version yekbar.Version) (bool, error) {
 	if s.holdRefused.Add(-1) >= 0 {
 		return false, yekbar.ErrUnavailable
 	}
-	return s.Store.Hold(ctx, h)
+	return s.Store.Hold(ctx, h, version)
 }
 
-func (s *faultyStore) AddFailure(ctx context.Context, consumer, id, failure string) (yekbar.Attempts, error) {
+func (s *faultyStore) AddFailure(ctx context.Context, consumer, id, failure string) (storage.Attempts, error) {
 	if s.failureHangs.Add(-1) >= 0 {
 		<-ctx.Done()
 	}
@@ -261,3 +264,5 @@ func (s *faultyStore) Claim(ctx context.Context, consumer, id string) (yekbar.Cl
 		return yekbar.Claimed{}, ctx.Err()
 	}
 }
+
+func (s *faultyStore) Trail() trail.Reader { return claimByClaim{s.Store.Trail(), s} }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -19,7 +20,7 @@ import (
 // A contended database lets a batch deadlock if it begins while another batch runs. It waits
 // for its Yield, or a second as on PostgreSQL. BEGIN and COMMIT take 4 ms together.
 type contended struct {
-	*memstore.Store
+	*memtest.Store
 	handler time.Duration // how long a handler takes
 	queued  time.Duration // how much longer COMMIT takes for each message
 

@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -58,7 +59,7 @@ func (l *lab) replayConflicts(want int) {
 		if h.Reason != yekbar.ReasonConflict {
 			l.t.Fatalf("message %s is held as %s, want a conflict", h.Message.ID, h.Reason)
 		}
-		must.Succeed(l.t, l.store.ReplayAnyway(l.t.Context(), h.Consumer, h.MessageID, nil, onCall))
+		must.Succeed(l.t, l.store.ReplayAnyway(l.t.Context(), h.Consumer, h.MessageID, storage.AnyVersion, nil, onCall))
 	}
 	runFor(time.Minute)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/mark"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 	"github.com/yekbar-go/yekbar/worker/internal/breaker"
 )
@@ -141,7 +142,7 @@ func (j *job) mayMeetCopies() bool { return j.timesAwaited > 0 || len(j.failures
 // The last of them is that of an attempt which began at began, and whose job knew of known
 // failures before. The job has missed the others. Recent ones come from copies that ran back to
 // back with it, and don't count. Older ones come from earlier deliveries.
-func withoutFailuresOfCopies(recorded yekbar.Attempts, known int, began time.Time) int {
+func withoutFailuresOfCopies(recorded storage.Attempts, known int, began time.Time) int {
 	attempts := recorded.Failed
 	others := recorded.Errors[:max(0, len(recorded.Errors)-1)]
 

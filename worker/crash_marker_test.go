@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -54,8 +56,8 @@ func TestNoFlagOutlivesItsDelivery(t *testing.T) {
 	for name, failure := range map[string]error{"applied": nil, "parked": yekbar.RetryAfter(errTenant, time.Hour), "dead": yekbar.Permanent(errTenant)} {
 		for kills := range 3 {
 			onBroker(t, name, nil, func(l *lab) {
-				flagged := func(s *memstore.Store) bool {
-					a, err := s.Start(l.t.Context(), "inventory", yekbar.HeldID([]byte("redelivered\x00m-1")), 0)
+				flagged := func(s *memtest.Store) bool {
+					a, err := s.Start(l.t.Context(), "inventory", messageids.Held([]byte("redelivered\x00m-1")), 0)
 					return err != nil || a.Crashed > 0
 				}
 				l.send("m", 1)

@@ -3,7 +3,7 @@ package worker
 import (
 	"context"
 
-	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/worker/internal/request"
 )
 
@@ -20,7 +20,7 @@ import (
 
 // signatureID returns the ID of the signature of a job's start record.
 func signatureID(j *job) string {
-	return yekbar.HeldID([]byte("started\x00" + j.id() + "\x00" + j.delivery.Coordinates()))
+	return messageids.Held([]byte("started\x00" + j.id() + "\x00" + j.delivery.Coordinates()))
 }
 
 // leaseShowsCrashes reports whether a redelivery of the job can show that its process has ended.
@@ -43,7 +43,7 @@ func (a *attempt) signStartRecord(j *job) {
 	ctx, cancel := request.Detached(a.ctx)
 	defer cancel()
 	j.signed = true
-	_, _ = w.can.Attempts.Start(ctx, w.consumer.Name(), signatureID(j), a.startRecordLasts())
+	_, _ = w.store.Start(ctx, w.consumer.Name(), signatureID(j), a.startRecordLasts())
 }
 
 // earlierProcessIsGone reports whether the process that wrote a job's start record has ended. Two
@@ -72,7 +72,7 @@ func (w *Worker) findSignature(ctx context.Context, j *job) bool {
 	}
 
 	// An AttemptStore has no method that only reads. If Start finds nothing, it leaves a record.
-	signature, err := w.can.Attempts.Start(ctx, w.consumer.Name(), signatureID(j), expiresAtOnce)
+	signature, err := w.store.Start(ctx, w.consumer.Name(), signatureID(j), expiresAtOnce)
 	j.signed = !signature.Running
 	return err == nil && signature.Running
 }

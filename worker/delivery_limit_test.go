@@ -13,6 +13,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -307,7 +309,7 @@ func TestTheBrokersRisksAreLoggedAtTheStart(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var log strings.Builder
 			var handled atomic.Int64
-			consumer, err := yekbar.NewConsumer("inventory", memstore.New(), func(context.Context, *memstore.Tx, *yekbar.Message) error {
+			consumer, err := yekbar.NewConsumer("inventory", memtest.New(), func(context.Context, *memstore.Tx, *yekbar.Message) error {
 				handled.Add(1)
 				return nil
 			}, yekbar.Config{})
@@ -360,7 +362,7 @@ func TestNoHandlerBeginsBeforeTheAdaptersBufferIsStored(t *testing.T) {
 			l := limitedLab(t, 2, false)
 			publish(t, l.broker, messages(8)...)
 			l.useUp(1)
-			_, err := l.store.Hold(t.Context(), &yekbar.HeldMessage{Consumer: "inventory", MessageID: "due", State: yekbar.StateParked, Message: yekbar.Message{ID: "due"}})
+			_, err := l.store.Hold(t.Context(), &yekbar.HeldMessage{Consumer: "inventory", MessageID: "due", State: yekbar.StateParked, Message: yekbar.Message{ID: "due"}}, storage.AnyVersion)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -21,8 +21,8 @@ const turnWithin = 10 * time.Second
 
 // A rateLimit gives an effect its turns. All workers share them through the database.
 type rateLimit struct {
-	store    storage.RateStore // nil: no limit
-	interval time.Duration     // between two turns
+	store    storage.Backend // nil: no limit
+	interval time.Duration   // between two turns
 	consumer string
 	log      *slog.Logger
 

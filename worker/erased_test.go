@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -68,7 +69,7 @@ func TestAWorkerLetsOnlyExpireWhatItsConfigSays(t *testing.T) {
 			publish(t, l.broker, messages(2)...)
 			l.start(func(context.Context, *memstore.Tx, *yekbar.Message) error { return yekbar.Permanent(errors.New("no")) }, yekbar.Config{}, c)
 			runFor(time.Second)
-			if err := l.store.Discard(t.Context(), "inventory", "m-1", ada); err != nil {
+			if err := l.store.Discard(t.Context(), "inventory", "m-1", storage.AnyVersion, ada); err != nil {
 				t.Fatal(err)
 			}
 			runFor(62 * time.Minute)

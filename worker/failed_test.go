@@ -12,11 +12,12 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
-func TestFailureIsGivenBackWithGrowingDelay(t *testing.T) {
+func TestFailureIsRetriedWithGrowingDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBroker(t, messages(1)...)
 		var at []time.Time
@@ -36,7 +37,7 @@ func TestFailureIsGivenBackWithGrowingDelay(t *testing.T) {
 				t.Errorf("pause %d is %v, want %v to %v", i, d, longest/2, longest)
 			}
 		}
-		if s := w.Stats(); s.Failed != 4 || s.GivenBack != 4 || s.Acked != 1 {
+		if s := w.Stats(); s.Failed != 4 || s.GivenBack != 0 || s.Acked != 1 {
 			t.Errorf("the worker's stats are %+v", s)
 		}
 		if err := stop(); err != nil {
@@ -72,8 +73,11 @@ func TestRetriesPauseWithoutBrokerDelay(t *testing.T) {
 		caps.NackDelay, caps.Counts = false, false
 		b := membroker.New(membroker.Config{Capabilities: caps})
 		publish(t, b, messages(1)...)
-		p := &fakeConsumer{process: func(context.Context, *yekbar.Message) error { return errors.New("failed") }}
-		_, stop := startWorker(t, b.Source(topic), p, worker.Config{})
+
+		// The message can neither be parked nor die, so only the worker's own pause slows it down.
+		store := &failingHold{Store: memtest.New(), err: errors.New("INSERT command denied")}
+		p := &fakeConsumer{store: store, process: func(context.Context, *yekbar.Message) error { return errors.New("failed") }}
+		_, stop := startWorker(t, b.Source(topic), p, worker.Config{MaxAttempts: 1000})
 		runFor(time.Minute)
 		if n := p.callCount("m-1"); n > 130 {
 			t.Errorf("the message was tried %d times in a minute, want at most 130", n)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -13,7 +14,7 @@ import (
 // function process returns.
 type fakeConsumer struct {
 	process func(ctx context.Context, m *yekbar.Message) error // nil: every message succeeds
-	store   any                                                // what Unwrap returns
+	store   yekbar.Store[*memstore.Tx]                         // nil: an empty one
 	scoped  bool
 	timeout time.Duration
 
@@ -22,7 +23,7 @@ type fakeConsumer struct {
 }
 
 func (p *fakeConsumer) Name() string             { return "inventory" }
-func (p *fakeConsumer) Unwrap() any              { return p.store }
+func (p *fakeConsumer) Unwrap() any              { return p.usedStore() }
 func (p *fakeConsumer) Scoped() bool             { return p.scoped }
 func (p *fakeConsumer) Timeout() time.Duration   { return p.timeout }
 func (p *fakeConsumer) Retention() time.Duration { return yekbar.KeepForever }
@@ -44,9 +45,9 @@ func (p *fakeConsumer) Conflict(_ *yekbar.Message, claim yekbar.Claim, stored ye
 
 func (p *fakeConsumer) Process(ctx context.Context, m *yekbar.Message) (yekbar.Result, error) {
 	r, err := p.call(ctx, m)
-	if s := p.memoryStore(); s != nil && err == nil {
+	if err == nil {
 		claim, _ := p.Identify(m) // call has checked the ID
-		_, err = s.Attempt(ctx, []yekbar.Claim{claim}, func(context.Context, *memstore.Tx, []int) error { return nil })
+		_, err = p.usedStore().Attempt(ctx, []yekbar.Claim{claim}, func(context.Context, *memstore.Tx, []int) error { return nil })
 	}
 	return r, err
 }
@@ -92,11 +93,16 @@ func (p *fakeConsumer) ProcessHeld(ctx context.Context, h *yekbar.HeldMessage) (
 		return r, err
 	}
 	claim := yekbar.Claim{Consumer: h.Consumer, MessageID: h.MessageID, FromParked: true}
-	_, err = p.memoryStore().Attempt(ctx, []yekbar.Claim{claim}, func(context.Context, *memstore.Tx, []int) error { return nil })
+	_, err = p.usedStore().Attempt(ctx, []yekbar.Claim{claim}, func(context.Context, *memstore.Tx, []int) error { return nil })
 	return r, err
 }
 
-func (p *fakeConsumer) memoryStore() *memstore.Store {
-	s, _ := yekbar.Find[*memstore.Store](p.store)
-	return s
+func (p *fakeConsumer) usedStore() yekbar.Store[*memstore.Tx] {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	if p.store == nil {
+		p.store = memtest.New()
+	}
+	return p.store
 }

@@ -14,14 +14,17 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/internal/parts/callerror"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
 // A troubledStore fails, or is slow, in the calls that a test names.
 type troubledStore struct {
-	*memstore.Store
+	*memtest.Store
 	troubles sync.Map // by method, or "*": an error, locked, or a time.Duration
 }
 
@@ -56,7 +59,7 @@ func (s *troubledStore) meet(ctx context.Context, method string) error {
 
 func (s *troubledStore) Check(ctx context.Context) error { return s.meet(ctx, "Check") }
 
-func (s *troubledStore) Register(ctx context.Context, r yekbar.Registration) error {
+func (s *troubledStore) Register(ctx context.Context, r storage.Registration) error {
 	if err := s.meet(ctx, "Register"); err != nil {
 		return err
 	}
@@ -70,11 +73,11 @@ func (s *troubledStore) Attempt(ctx context.Context, cs []yekbar.Claim, fn func(
 	return s.Store.Attempt(ctx, cs, fn)
 }
 
-func (s *troubledStore) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
+func (s *troubledStore) Hold(ctx context.Context, h *yekbar.HeldMessage, version yekbar.Version) (bool, error) {
 	if err := s.meet(ctx, "Hold"); err != nil {
 		return false, err
 	}
-	return s.Store.Hold(ctx, h)
+	return s.Store.Hold(ctx, h, version)
 }
 
 func (s *troubledStore) TakeDue(ctx context.Context, consumer string, limit int, lease time.Duration) ([]*yekbar.HeldMessage, error) {
@@ -91,6 +94,8 @@ func (s *troubledStore) Claim(ctx context.Context, consumer, id string) (yekbar.
 	return s.Store.Claim(ctx, consumer, id)
 }
 
+func (s *troubledStore) Trail() trail.Reader { return claimByClaim{s.Store.Trail(), s} }
+
 func (s *troubledStore) Paused(ctx context.Context, consumer string) (yekbar.Actor, bool, error) {
 	if err := s.meet(ctx, "Paused"); err != nil {
 		return yekbar.Actor{}, false, err
@@ -98,9 +103,9 @@ func (s *troubledStore) Paused(ctx context.Context, consumer string) (yekbar.Act
 	return s.Store.Paused(ctx, consumer)
 }
 
-func (s *troubledStore) Watermark(ctx context.Context, consumer string, retention time.Duration) (yekbar.Window, error) {
+func (s *troubledStore) Watermark(ctx context.Context, consumer string, retention time.Duration) (storage.Window, error) {
 	if err := s.meet(ctx, "Watermark"); err != nil {
-		return yekbar.Window{}, err
+		return storage.Window{}, err
 	}
 	return s.Store.Watermark(ctx, consumer, retention)
 }

@@ -2,6 +2,7 @@ package worker_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -14,6 +15,10 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -246,7 +251,7 @@ func (l heldList) String() string {
 }
 
 // heldMessages returns the parked and dead messages of a store, oldest first.
-func heldMessages(t *testing.T, s yekbar.OperatorStore) (all heldList) {
+func heldMessages(t *testing.T, s storage.Backend) (all heldList) {
 	t.Helper()
 	for h, err := range s.Held(t.Context(), yekbar.HeldFilter{}) {
 		if err != nil {
@@ -258,23 +263,47 @@ func heldMessages(t *testing.T, s yekbar.OperatorStore) (all heldList) {
 	return all
 }
 
+// claimByClaim is the trail.Reader of a store that overrides Claim. It reads each claim with that
+// method, so a worker that reads many claims at once meets the same faults.
+type claimByClaim struct {
+	trail.Reader
+	store storage.Backend
+}
+
+func (r claimByClaim) Claims(ctx context.Context, keys []trail.ClaimKey) (map[trail.ClaimKey]trail.Claim, error) {
+	found := map[trail.ClaimKey]trail.Claim{}
+	for _, key := range keys {
+		claim, err := r.store.Claim(ctx, key.Consumer, key.Key)
+		if errors.Is(err, yekbar.ErrNoClaim) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		found[key] = trail.Claim{State: claim.State, Ignored: messageids.IsIgnored(claim.Result)}
+	}
+	return found, nil
+}
+
+func (r claimByClaim) ClaimsOnBeat(ctx context.Context, keys []trail.ClaimKey) (map[trail.ClaimKey]trail.Claim, error) {
+	return r.Claims(ctx, keys)
+}
+
 // failingHold is a store whose Hold returns an error while one is set.
 type failingHold struct {
-	*memstore.Store
+	*memtest.Store
 	mu  sync.Mutex
 	err error
 }
 
-func (s *failingHold) Unwrap() any { return s.Store }
-
-func (s *failingHold) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
+func (s *failingHold) Hold(ctx context.Context, h *yekbar.HeldMessage, version yekbar.Version) (bool, error) {
 	s.mu.Lock()
 	err := s.err
 	s.mu.Unlock()
 	if err != nil {
 		return false, err
 	}
-	return s.Store.Hold(ctx, h)
+	return s.Store.Hold(ctx, h, version)
 }
 
 func (s *failingHold) setError(err error) {

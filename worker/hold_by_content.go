@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/worker/internal/request"
 )
 
@@ -24,7 +25,7 @@ const firstSerial = "1"
 
 // contentID returns the ID of a message without a place. m is nil if it can't be decoded.
 func contentID(m *yekbar.Message, raw []byte, serial string) string {
-	return yekbar.HeldID(fmt.Appendf(nil, "yekbar: content\x00%s\x00%s\x00%s", cmp.Or(serial, firstSerial), addressOf(m), raw))
+	return messageids.Held(fmt.Appendf(nil, "yekbar: content\x00%s\x00%s\x00%s", cmp.Or(serial, firstSerial), addressOf(m), raw))
 }
 
 // addressOf returns the parts of a message that its raw bytes may lack. IDs are made of the
@@ -72,7 +73,7 @@ func (w *Worker) isHeldByContent(ctx context.Context, j *job, h *yekbar.HeldMess
 // isHeldByBytes looks for the message under its raw bytes alone, which is the ID that the release
 // 62827012 uses. If it is there, isHeldByBytes sets h.MessageID to that ID.
 func (w *Worker) isHeldByBytes(ctx context.Context, h *yekbar.HeldMessage, mayBeNew bool) (known bool, err error) {
-	id := yekbar.HeldID(h.Raw)
+	id := messageids.Held(h.Raw)
 	if claimed, err := w.claims.Has(ctx, id); !claimed {
 		return false, err
 	}
@@ -83,7 +84,7 @@ func (w *Worker) isHeldByBytes(ctx context.Context, h *yekbar.HeldMessage, mayBe
 
 	ctx, cancel := request.Detached(ctx)
 	defer cancel()
-	for stored, err := range w.can.Operator.Held(ctx, yekbar.HeldFilter{Consumer: h.Consumer, MessageID: id}) {
+	for stored, err := range w.store.Held(ctx, yekbar.HeldFilter{Consumer: h.Consumer, MessageID: id}) {
 		if err != nil {
 			return false, err
 		}

@@ -13,7 +13,10 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -92,7 +95,7 @@ func (l *lab) holdsTopics(want ...string) error {
 
 func (l *lab) discardAll() (err error) {
 	for _, h := range heldMessages(l.t, l.store) {
-		err = errors.Join(err, l.store.Discard(l.t.Context(), "inventory", h.MessageID, operator))
+		err = errors.Join(err, l.store.Discard(l.t.Context(), "inventory", h.MessageID, storage.AnyVersion, operator))
 	}
 	return err
 }
@@ -146,12 +149,12 @@ func TestEqualMessagesWithoutAPlace(t *testing.T) {
 
 // unansweredHold loses the answer to its first Hold.
 type unansweredHold struct {
-	*memstore.Store
+	*memtest.Store
 	happened atomic.Bool
 }
 
-func (s *unansweredHold) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
-	held, err := s.Store.Hold(ctx, h)
+func (s *unansweredHold) Hold(ctx context.Context, h *yekbar.HeldMessage, version yekbar.Version) (bool, error) {
+	held, err := s.Store.Hold(ctx, h, version)
 	if !s.happened.Swap(true) {
 		return false, yekbar.ErrCommitUnknown
 	}
@@ -160,15 +163,15 @@ func (s *unansweredHold) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool,
 
 // overtakenHold stores an equal message just before its first Hold, as another process may.
 type overtakenHold struct {
-	*memstore.Store
+	*memtest.Store
 	happened atomic.Bool
 }
 
-func (s *overtakenHold) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
+func (s *overtakenHold) Hold(ctx context.Context, h *yekbar.HeldMessage, version yekbar.Version) (bool, error) {
 	if !s.happened.Swap(true) {
-		must.Get(s.Store.Hold(ctx, h))
+		must.Get(s.Store.Hold(ctx, h, version))
 	}
-	return s.Store.Hold(ctx, h)
+	return s.Store.Hold(ctx, h, version)
 }
 
 // The release 62827012 stores a message without a place under its bytes alone.
@@ -189,9 +192,9 @@ func TestDeadLettersUnderTheirBytesAlone(t *testing.T) {
 		inLab(t, c.name, func(l *lab) (err error) {
 			raw := []byte("on")
 			must.Get(l.store.Hold(l.t.Context(), &yekbar.HeldMessage{
-				Consumer: "inventory", MessageID: yekbar.HeldID(raw), State: yekbar.StateDead,
+				Consumer: "inventory", MessageID: messageids.Held(raw), State: yekbar.StateDead,
 				Message: yekbar.Message{Topic: "a", Payload: raw}, Raw: raw, Reason: yekbar.ReasonIdentity,
-			}))
+			}, storage.AnyVersion))
 			if c.discarded {
 				err = l.discardAll()
 			}

@@ -12,7 +12,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -80,7 +82,7 @@ func TestHeldUnderFormerIDs(t *testing.T) {
 					l := newLab(t, nil)
 					l.holdUnderFormerID(withoutID(c.payload))
 					if c.discarded {
-						if err := l.store.Discard(t.Context(), "inventory", heldMessages(t, l.store)[0].MessageID, operator); err != nil {
+						if err := l.store.Discard(t.Context(), "inventory", heldMessages(t, l.store)[0].MessageID, storage.AnyVersion, operator); err != nil {
 							t.Fatal(err)
 						}
 					}
@@ -110,9 +112,9 @@ func (l *lab) holdUnderFormerID(m *yekbar.Message) {
 		l.t.Fatal(err)
 	}
 	if _, err := l.store.Hold(l.t.Context(), &yekbar.HeldMessage{
-		Consumer: "inventory", MessageID: yekbar.HeldID([]byte(ds[0].Coordinates())), State: yekbar.StateDead,
+		Consumer: "inventory", MessageID: messageids.Held([]byte(ds[0].Coordinates())), State: yekbar.StateDead,
 		Message: *m, Raw: ds[0].Raw(), Reason: yekbar.ReasonIdentity,
-	}); err != nil {
+	}, storage.AnyVersion); err != nil {
 		l.t.Fatal(err)
 	}
 	l.broker.Recreate(topic)
@@ -194,14 +196,14 @@ func (sameBytesDelivery) Raw() []byte { return []byte("?") }
 
 // A lonePrimary has lost its synchronous standby: a COMMIT is visible, but not confirmed.
 type lonePrimary struct {
-	*memstore.Store
+	*memtest.Store
 	awaitErr error
 }
 
 func (s lonePrimary) AwaitStandby(context.Context, []yekbar.Claim) error { return s.awaitErr }
 
-func (s lonePrimary) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
-	_, err := s.Store.Hold(ctx, h)
+func (s lonePrimary) Hold(ctx context.Context, h *yekbar.HeldMessage, version yekbar.Version) (bool, error) {
+	_, err := s.Store.Hold(ctx, h, version)
 	return false, errors.Join(err, yekbar.ErrCommitUnknown)
 }
 

@@ -4,14 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -39,7 +40,7 @@ func TestDeadMessagesAreSetAside(t *testing.T) {
 					m.ID = ""
 				}
 				publish(t, b, m)
-				store := memstore.New()
+				store := memtest.New()
 				p := &fakeConsumer{store: store, process: func(context.Context, *yekbar.Message) error { return test.err }}
 				_, stop := startWorker(t, b.Source(topic), p, worker.Config{})
 				runFor(3 * time.Hour)
@@ -50,7 +51,7 @@ func TestDeadMessagesAreSetAside(t *testing.T) {
 				got := held[0]
 				want := test.id
 				if want == place {
-					want = yekbar.HeldID([]byte("orders 1\x00" + string(got.Raw)))
+					want = messageids.Held([]byte("orders 1\x00" + string(got.Raw)))
 				}
 				if got.Reason != test.reason || got.MessageID != want || got.State != yekbar.StateDead || got.Attempts != test.attempts ||
 					len(got.Errors) != test.attempts || string(got.Message.Payload) != "x" || got.Message.Header.Get("a") != "\xff" || got.Consumer != "inventory" {
@@ -80,7 +81,7 @@ func TestUnusableMessagesAreSetAside(t *testing.T) {
 			&yekbar.Message{ID: "panics", Payload: []byte("e")},
 		)
 		b.PublishRaw(topic, []byte("{bad"))
-		store := memstore.New()
+		store := memtest.New()
 		consumer, err := yekbar.NewConsumer("inventory", store, func(_ context.Context, _ *memstore.Tx, m *yekbar.Message) error {
 			switch m.ID {
 			case "bad":
@@ -121,12 +122,12 @@ func TestUndecodableMessageIsStoredWithItsBytes(t *testing.T) {
 		b := newBroker(t)
 		b.PublishRaw(topic, []byte("{bad"))
 		publish(t, b, messages(1)...)
-		store := memstore.New()
+		store := memtest.New()
 		p := &fakeConsumer{store: store}
 		_, stop := startWorker(t, b.Source(topic), p, worker.Config{})
 		runFor(time.Second)
 		held := heldMessages(t, store)
-		if len(held) != 1 || held[0].Reason != yekbar.ReasonUndecodable || string(held[0].Raw) != "{bad" || held[0].MessageID != yekbar.HeldID([]byte("orders 1\x00{bad")) {
+		if len(held) != 1 || held[0].Reason != yekbar.ReasonUndecodable || string(held[0].Raw) != "{bad" || held[0].MessageID != messageids.Held([]byte("orders 1\x00{bad")) {
 			t.Errorf("the database holds %v", held)
 		}
 		if c := b.Counts(topic); c.Acked != 2 {
@@ -143,7 +144,7 @@ func TestUndecodableMessageIsStoredWithItsBytes(t *testing.T) {
 func TestEqualMessagesWithoutAnIDAreBothKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBroker(t, &yekbar.Message{Payload: []byte("x")}, &yekbar.Message{Payload: []byte("x")})
-		store := memstore.New()
+		store := memtest.New()
 		_, stop := startWorker(t, b.Source(topic), &fakeConsumer{store: store}, worker.Config{})
 		runFor(time.Second)
 		held := map[string]bool{}
@@ -164,7 +165,7 @@ func TestNotAcknowledgedWhenSettingAsideFails(t *testing.T) {
 		t.Run(failure.Error(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := newBroker(t, messages(1)...)
-				h := &failingHold{Store: memstore.New()}
+				h := &failingHold{Store: memtest.New()}
 				h.setError(failure)
 				p := &fakeConsumer{store: h, process: func(context.Context, *yekbar.Message) error { return yekbar.Permanent(errors.New("failed")) }}
 				_, stop := startWorker(t, b.Source(topic), p, worker.Config{})
@@ -183,25 +184,6 @@ func TestNotAcknowledgedWhenSettingAsideFails(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestWithoutHoldingStoreNothingIsAcknowledged(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newBroker(t, messages(1)...)
-		p := &fakeConsumer{process: func(context.Context, *yekbar.Message) error { return yekbar.Permanent(errors.New("failed")) }}
-		var log strings.Builder
-		_, stop := startWorker(t, b.Source(topic), p, worker.Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
-		runFor(time.Hour)
-		if c := b.Counts(topic); c.Acked != 0 || c.Deliveries > 13 {
-			t.Errorf("the broker's counts are %+v", c)
-		}
-		if err := stop(); err != nil {
-			t.Error(err)
-		}
-		if !strings.Contains(log.String(), "level=ERROR") {
-			t.Errorf("the log has no error: %s", log.String())
-		}
-	})
 }
 
 // TestCopiesOfHeldMessages lets copies of one message meet in the broker, in
@@ -285,7 +267,7 @@ func TestCopiesOfHeldMessages(t *testing.T) {
 				return fmt.Errorf("the message took effect %d times before the operator replayed it", n)
 			}
 			if !twin {
-				if err := l.store.Replay(t.Context(), "inventory", "m-1", nil, operator); err != nil {
+				if err := l.store.Replay(t.Context(), "inventory", "m-1", storage.AnyVersion, nil, operator); err != nil {
 					return err
 				}
 			}

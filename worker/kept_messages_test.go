@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -43,7 +44,7 @@ func TestEachRepairEndsTheWarningOfKeptMessages(t *testing.T) {
 	}{{warnings: 1}, {retention: yekbar.KeepForever}, {reason: "nobody rewinds"}} {
 		synctest.Test(t, func(t *testing.T) {
 			handler := func(context.Context, *memstore.Tx, *yekbar.Message) error { return nil }
-			consumer, err := yekbar.NewConsumer("inventory", memstore.New(), handler, yekbar.Config{Retention: test.retention})
+			consumer, err := yekbar.NewConsumer("inventory", memtest.New(), handler, yekbar.Config{Retention: test.retention})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -17,6 +17,9 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -27,7 +30,7 @@ import (
 type lab struct {
 	t      *testing.T
 	broker *membroker.Broker
-	store  *memstore.Store
+	store  *memtest.Store
 	places string // begins the place of each message, to tell the subscriptions of replicas apart
 
 	// These make something wrong in the processes that start afterwards.
@@ -44,7 +47,7 @@ func newLab(t *testing.T, change func(*broker.Capabilities)) *lab {
 	if change != nil {
 		change(&caps)
 	}
-	return &lab{t: t, broker: membroker.New(membroker.Config{Capabilities: caps}), store: memstore.New()}
+	return &lab{t: t, broker: membroker.New(membroker.Config{Capabilities: caps}), store: memtest.New()}
 }
 
 type handler = yekbar.Handler[*memstore.Tx]
@@ -181,7 +184,7 @@ func (p *process) kill() {
 // A database is the store as one process sees it. It can be unavailable, or do
 // one thing wrong.
 type database struct {
-	*memstore.Store
+	*memtest.Store
 	killed *atomic.Bool
 	down   atomic.Bool // no call reaches the database
 
@@ -235,7 +238,7 @@ func (d *database) Attempt(ctx context.Context, cs []yekbar.Claim, fn func(conte
 	return claimed, err
 }
 
-func (d *database) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
+func (d *database) Hold(ctx context.Context, h *yekbar.HeldMessage, version yekbar.Version) (bool, error) {
 	if err := d.unavailable(); err != nil {
 		return false, err
 	}
@@ -251,7 +254,7 @@ func (d *database) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error
 	if late := time.Duration(d.holdAnswerTime.Load()); late > 0 {
 		defer sleep(late)
 	}
-	return d.Store.Hold(ctx, h)
+	return d.Store.Hold(ctx, h, version)
 }
 
 func (d *database) TakeDue(ctx context.Context, consumer string, limit int, lease time.Duration) ([]*yekbar.HeldMessage, error) {
@@ -272,26 +275,26 @@ func (d *database) TakeDue(ctx context.Context, consumer string, limit int, leas
 	return due, err
 }
 
-func (d *database) HeldKeys(ctx context.Context, consumer string) ([]string, error) {
+func (d *database) HeldKeys(ctx context.Context, consumer string, filter storage.KeyFilter) ([]string, error) {
 	if err := d.unavailable(); err != nil {
 		return nil, err
 	}
-	return d.Store.HeldKeys(ctx, consumer)
+	return d.Store.HeldKeys(ctx, consumer, filter)
 }
 
-func (d *database) AddFailure(ctx context.Context, consumer, id, failure string) (yekbar.Attempts, error) {
+func (d *database) AddFailure(ctx context.Context, consumer, id, failure string) (storage.Attempts, error) {
 	if err := d.unavailable(); err != nil || d.forgetsFailures {
-		return yekbar.Attempts{Failed: 1}, err
+		return storage.Attempts{Failed: 1}, err
 	}
 	if d.poolFull != nil && d.poolFull() {
-		return yekbar.Attempts{}, &yekbar.BusyError{Connections: 4}
+		return storage.Attempts{}, &yekbar.BusyError{Connections: 4}
 	}
 	return d.Store.AddFailure(ctx, consumer, id, failure)
 }
 
-func (d *database) Start(ctx context.Context, consumer, id string, within time.Duration) (yekbar.Attempts, error) {
+func (d *database) Start(ctx context.Context, consumer, id string, within time.Duration) (storage.Attempts, error) {
 	if err := d.unavailable(); err != nil || d.forgetsStarts {
-		return yekbar.Attempts{}, err
+		return storage.Attempts{}, err
 	}
 	if d.recordTime > 0 {
 		defer sleep(d.recordTime)
@@ -323,6 +326,8 @@ func (d *database) Claim(ctx context.Context, consumer, id string) (yekbar.Claim
 	return d.Store.Claim(ctx, consumer, id)
 }
 
+func (d *database) Trail() trail.Reader { return claimByClaim{d.Store.Trail(), d} }
+
 func (d *database) Paused(ctx context.Context, consumer string) (yekbar.Actor, bool, error) {
 	if err := d.unavailable(); err != nil {
 		return yekbar.Actor{}, false, err
@@ -333,9 +338,9 @@ func (d *database) Paused(ctx context.Context, consumer string) (yekbar.Actor, b
 	return d.Store.Paused(ctx, consumer)
 }
 
-func (d *database) Watermark(ctx context.Context, consumer string, retention time.Duration) (yekbar.Window, error) {
+func (d *database) Watermark(ctx context.Context, consumer string, retention time.Duration) (storage.Window, error) {
 	if err := d.unavailable(); err != nil {
-		return yekbar.Window{}, err
+		return storage.Window{}, err
 	}
 	return d.Store.Watermark(ctx, consumer, retention)
 }

@@ -52,26 +52,17 @@ func (a *attempt) TellAttempt(consumer, messageID string) (number int, last bool
 
 // attemptNumber returns the count of failures that a job has if its running attempt fails.
 func (w *Worker) attemptNumber(j *job) int {
-	number := j.failures.Failed + 1
-	if w.can.Attempts == nil {
-		return max(number, j.deliveries()) // as in recordFailure
-	}
-	return number
+	return j.failures.Failed + 1
 }
 
 // mayDieOfFailure reports whether a job without further attempts is stored as dead when it fails.
 func (w *Worker) mayDieOfFailure(j *job) bool {
-	return w.can.Holding != nil && !w.failingHandler.PausesWith(j.id())
+	return !w.failingHandler.PausesWith(j.id())
 }
 
-// countFailures returns how often a job's message has failed in all its deliveries, or 0 if the
-// store can't tell.
+// countFailures returns how often a job's message has failed in all its deliveries.
 func (w *Worker) countFailures(ctx context.Context, j *job) (int, error) {
-	if w.can.FailureCounts == nil {
-		return 0, nil
-	}
-
 	ctx, cancel := request.Detached(ctx)
 	defer cancel()
-	return w.can.FailureCounts.CountFailures(ctx, w.consumer.Name(), j.id())
+	return w.store.CountFailures(ctx, w.consumer.Name(), j.id())
 }

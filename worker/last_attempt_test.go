@@ -13,7 +13,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -70,7 +72,7 @@ func (l *answerLog) want(t *testing.T, id, want string) {
 	}
 }
 
-func wantHeld(t *testing.T, s yekbar.OperatorStore, want string) {
+func wantHeld(t *testing.T, s storage.Backend, want string) {
 	t.Helper()
 	if got := heldMessages(t, s).String(); got != want {
 		t.Errorf("the store holds %s, want %s", got, want)
@@ -101,7 +103,7 @@ func TestTheLastAttemptIsTheOneWhoseFailureKills(t *testing.T) {
 				answers.want(t, "m-1", "1, 2, 3 (last)")
 				wantHeld(t, l.store, "m-1 (dead, attempts, 3 attempts)")
 
-				must.Get(0, l.store.Replay(t.Context(), "inventory", "m-1", nil, operator))
+				must.Get(0, l.store.Replay(t.Context(), "inventory", "m-1", storage.AnyVersion, nil, operator))
 				runFor(time.Minute)
 				answers.want(t, "m-1", "1, 2, 3 (last), 1, 2, 3 (last)")
 			})
@@ -167,20 +169,20 @@ func TestAFailureThatDoesNotCountLeavesTheAttempt(t *testing.T) {
 
 // A deadlockingStore doesn't record the first failure.
 type deadlockingStore struct {
-	*memstore.Store
+	*memtest.Store
 	deadlocked atomic.Bool
 }
 
-func (s *deadlockingStore) AddFailure(ctx context.Context, consumer, id, failure string) (yekbar.Attempts, error) {
+func (s *deadlockingStore) AddFailure(ctx context.Context, consumer, id, failure string) (storage.Attempts, error) {
 	if !s.deadlocked.Swap(true) {
-		return yekbar.Attempts{}, yekbar.ErrTransient
+		return storage.Attempts{}, yekbar.ErrTransient
 	}
 	return s.Store.AddFailure(ctx, consumer, id, failure)
 }
 
 func TestAFailureThatWasNotRecordedCountsTowardsTheLastAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := &deadlockingStore{Store: memstore.New()}
+		store := &deadlockingStore{Store: memtest.New()}
 		var answers answerLog
 		consumer := must.Get(yekbar.NewConsumer("inventory", store, answers.fail, yekbar.Config{}))
 		config := threeAttempts()
@@ -214,7 +216,7 @@ func TestNoAttemptIsTheLastInASelfPause(t *testing.T) {
 			t.Errorf("in the pause the handler was told the attempts %q, want always 1, and never the last", got)
 		}
 
-		must.Get(0, l.store.Discard(t.Context(), "inventory", "m-1", operator))
+		must.Get(0, l.store.Discard(t.Context(), "inventory", "m-1", storage.AnyVersion, operator))
 		publish(t, l.broker, &yekbar.Message{ID: "good"})
 		runFor(10 * time.Minute)
 		if got := answers.of("m-2"); !strings.HasSuffix(got, "1, 1 (last)") {
@@ -262,7 +264,7 @@ func TestAHandlerThatWasToldOfAnotherAttemptGetsIt(t *testing.T) {
 
 func TestEachMessageOfABatchHasItsOwnAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := memstore.New()
+		store := memtest.New()
 		var answers answerLog
 		var sharedBatch atomic.Bool
 
@@ -305,7 +307,7 @@ func TestEachMessageOfABatchHasItsOwnAttempt(t *testing.T) {
 
 // A countingStore counts the worker's requests about attempts.
 type countingStore struct {
-	*memstore.Store
+	*memtest.Store
 	requests atomic.Int64
 }
 
@@ -314,7 +316,7 @@ func (s *countingStore) CountFailures(ctx context.Context, consumer, id string) 
 	return s.Store.CountFailures(ctx, consumer, id)
 }
 
-func (s *countingStore) Start(ctx context.Context, consumer, id string, within time.Duration) (yekbar.Attempts, error) {
+func (s *countingStore) Start(ctx context.Context, consumer, id string, within time.Duration) (storage.Attempts, error) {
 	s.requests.Add(1)
 	return s.Store.Start(ctx, consumer, id, within)
 }
@@ -326,7 +328,7 @@ func (s *countingStore) ClearAttempts(ctx context.Context, consumer, id string) 
 
 func TestTheAttemptOfAFirstDeliveryCostsNoRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := &countingStore{Store: memstore.New()}
+		store := &countingStore{Store: memtest.New()}
 		var answers answerLog
 		consumer := must.Get(yekbar.NewConsumer("inventory", store, answers.refuse, yekbar.Config{}))
 		b := newBroker(t)
@@ -347,7 +349,7 @@ func TestTheAttemptOfAFirstDeliveryCostsNoRequest(t *testing.T) {
 func TestOnlyTheWorkersOwnConsumerHasAttempts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var answers answerLog
-		other := must.Get(yekbar.NewConsumer("ledger", memstore.New(), answers.fail, yekbar.Config{}))
+		other := must.Get(yekbar.NewConsumer("ledger", memtest.New(), answers.fail, yekbar.Config{}))
 
 		_, _ = other.Process(t.Context(), &yekbar.Message{ID: "own loop"})
 		answers.want(t, "own loop", "0")
@@ -360,26 +362,6 @@ func TestOnlyTheWorkersOwnConsumerHasAttempts(t *testing.T) {
 		}, yekbar.Config{}, worker.Config{MaxAttempts: 1})
 		runFor(time.Minute)
 		answers.want(t, "m-1", "0")
-	})
-}
-
-// claimsOnly hides all other abilities of its store.
-type claimsOnly struct{ yekbar.Store[*memstore.Tx] }
-
-func (claimsOnly) Unwrap() any { return nil }
-
-func TestNoAttemptIsTheLastIfTheStoreKeepsNoDeadLetters(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var answers answerLog
-		bare := claimsOnly{memstore.New()}
-		consumer := must.Get(yekbar.NewConsumer("inventory", bare, answers.fail, yekbar.Config{}))
-		_, stop := startWorker(t, newBroker(t, messages(1)...).Source(topic), consumer, threeAttempts())
-		runFor(time.Minute)
-		must.Get(0, stop())
-
-		if got := answers.of("m-1"); !strings.HasPrefix(got, "1, 2, 3, 4, 5") || strings.Contains(got, "last") {
-			t.Errorf("the handler was told the attempts %q, want the broker's count, and never the last", got)
-		}
 	})
 }
 
@@ -399,7 +381,7 @@ func TestAStuckHandlerIsToldNoAttempt(t *testing.T) {
 }
 
 // A statementStore accepts a StatementHandler, and writes only its claims.
-type statementStore struct{ *memstore.Store }
+type statementStore struct{ *memtest.Store }
 
 func (s statementStore) AttemptStatements(ctx context.Context, claims []yekbar.Claim, _ [][]yekbar.Statement) ([]yekbar.Claimed, error) {
 	return s.Attempt(ctx, claims, func(context.Context, *memstore.Tx, []int) error { return nil })
@@ -407,7 +389,7 @@ func (s statementStore) AttemptStatements(ctx context.Context, claims []yekbar.C
 
 func TestAStatementHandlerIsToldItsAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := statementStore{memstore.New()}
+		store := statementStore{memtest.New()}
 		var answers answerLog
 		consumer := must.Get(yekbar.NewStatementConsumer("inventory", store, func(ctx context.Context, m *yekbar.Message) ([]yekbar.Statement, error) {
 			return nil, answers.fail(ctx, nil, m)
@@ -433,7 +415,7 @@ func TestAMessageThatIsHeldUnderAnotherIDIsToldItsAttempt(t *testing.T) {
 
 		// The corrected payload gives the dead letter an ID of its own.
 		heldAs := heldMessages(t, l.store)[0].MessageID
-		must.Get(0, l.store.Replay(t.Context(), "inventory", heldAs, []byte(`{"id": "m-1"}`), operator))
+		must.Get(0, l.store.Replay(t.Context(), "inventory", heldAs, storage.AnyVersion, []byte(`{"id": "m-1"}`), operator))
 		runFor(time.Minute)
 		answers.want(t, "", "1, 2, 3 (last)")
 	})

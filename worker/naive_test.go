@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -58,9 +59,12 @@ type startFunc func(src broker.Source, process func(context.Context, *yekbar.Mes
 
 // starter returns a startFunc for the workers that open makes. If one can't start, or its
 // Run fails, so does the test.
+//
+// The database can't hold messages. So a worker may acknowledge only those that have succeeded.
 func starter(t *testing.T, open openFunc) startFunc {
 	return func(src broker.Source, process func(context.Context, *yekbar.Message) error) func() {
-		r, err := open(src, &fakeConsumer{process: process})
+		store := &failingHold{Store: memtest.New(), err: errors.New("INSERT command denied")}
+		r, err := open(src, &fakeConsumer{store: store, process: process})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -110,11 +114,15 @@ var requirements = []requirement{
 	}},
 	{"a message that failed is not tried again at once", nackWithoutDelay, func(start startFunc) error {
 		b := brokerWithOneMessage()
-		stop := start(b.Source(topic), func(context.Context, *yekbar.Message) error { return errors.New("failed") })
+		tries := 0
+		stop := start(b.Source(topic), func(context.Context, *yekbar.Message) error {
+			tries++
+			return errors.New("failed")
+		})
 		runFor(time.Minute)
 		stop()
-		if c := b.Counts(topic); c.Deliveries > 15 {
-			return fmt.Errorf("the message was delivered %d times in a minute, want at most 15", c.Deliveries)
+		if c := b.Counts(topic); c.Deliveries > 15 || tries > 15 {
+			return fmt.Errorf("the message was delivered %d times in a minute, and tried %d times; want at most 15", c.Deliveries, tries)
 		}
 		return nil
 	}},

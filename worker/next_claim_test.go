@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -18,12 +19,10 @@ import (
 // An askingStore asks for the next claim before each COMMIT, which takes a millisecond. It is
 // for workers with one handler at a time.
 type askingStore struct {
-	*memstore.Store
+	*memtest.Store
 	refuse  string   // the message whose first COMMIT fails
 	commits []string // such as "m-1>m-2", if the next claim was that of m-2
 }
-
-func (s *askingStore) Unwrap() any { return s.Store }
 
 func (s *askingStore) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(context.Context, *memstore.Tx, []int) error) ([]yekbar.Claimed, error) {
 	return s.Store.Attempt(ctx, claims, func(txCtx context.Context, tx *memstore.Tx, fresh []int) error {
@@ -77,7 +76,7 @@ func TestNextClaimNamesTheMessageThatRunsNext(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b, s := newBroker(t, c.ms...), &askingStore{Store: memstore.New(), refuse: c.refuse}
+				b, s := newBroker(t, c.ms...), &askingStore{Store: memtest.New(), refuse: c.refuse}
 				c.config.Concurrency, c.config.Prefetch = 1, 10
 				_, stop := startWorker(t, b.Source(topic), s.consumer(t, "inventory", doNothing), c.config)
 				runFor(time.Minute)
@@ -95,7 +94,7 @@ func TestNextClaimNamesTheMessageThatRunsNext(t *testing.T) {
 // A handler may call another consumer, whose transaction must not claim the worker's messages.
 func TestNextClaimIsOnlyForTheWorkersOwnTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, other := &askingStore{Store: memstore.New()}, &askingStore{Store: memstore.New()}
+		s, other := &askingStore{Store: memtest.New()}, &askingStore{Store: memtest.New()}
 		audit := other.consumer(t, "audit", doNothing)
 		_, stop := startWorker(t, newBroker(t, messages(2)...).Source(topic), s.consumer(t, "inventory", func(ctx context.Context, _ *memstore.Tx, m *yekbar.Message) error {
 			_, err := audit.Process(ctx, m)
@@ -110,7 +109,7 @@ func TestNextClaimIsOnlyForTheWorkersOwnTransaction(t *testing.T) {
 
 func TestAMessageThatWasClaimedAheadIsGivenBackAtTheEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, s := newBroker(t, messages(2)...), &askingStore{Store: memstore.New()}
+		b, s := newBroker(t, messages(2)...), &askingStore{Store: memtest.New()}
 		_, stop := startWorker(t, b.Source(topic), s.consumer(t, "inventory", doNothing), worker.Config{Concurrency: 1})
 		runFor(1500 * time.Microsecond)
 		if err := stop(); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -72,7 +73,7 @@ func TestAKeyWaitsBehindItsDeadLetter(t *testing.T) {
 				l.expectKeyLog("b", "b-1 b-2 b-3 b-4")
 
 				repaired.Store(true)
-				must.Succeed(t, l.store.ReplayAnyway(t.Context(), "inventory", "a-2", nil, operator))
+				must.Succeed(t, l.store.ReplayAnyway(t.Context(), "inventory", "a-2", storage.AnyVersion, nil, operator))
 				runFor(time.Minute)
 				l.expectKeyLog("a", "a-1 a-2 a-3 a-4 a-5")
 			})
@@ -100,7 +101,7 @@ func (l *lab) holdDead(m *yekbar.Message, holdsKey bool) {
 	_, err := l.store.Hold(l.t.Context(), &yekbar.HeldMessage{
 		Consumer: "inventory", MessageID: m.ID, Message: *m,
 		State: yekbar.StateDead, Reason: yekbar.ReasonPermanent, Ordered: holdsKey,
-	})
+	}, storage.AnyVersion)
 	must.Succeed(l.t, err)
 }
 
@@ -152,7 +153,7 @@ func TestSomeDeadLettersHoldNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := newLab(t, withKeyAffinity)
-				must.Succeed(t, l.store.Register(t.Context(), yekbar.Registration{Consumer: "inventory"}))
+				must.Succeed(t, l.store.Register(t.Context(), storage.Registration{Consumer: "inventory"}))
 				c.cause(l)
 				publish(t, l.broker, keyMessages("a", 3)...)
 

@@ -9,7 +9,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -17,7 +18,7 @@ import (
 // TestManyHeldKeys has more held keys than a worker copies.
 func TestManyHeldKeys(t *testing.T) {
 	const others = 1000
-	run := func(t *testing.T, filter func(abilities.KeyFilter) abilities.KeyFilter) (mostKeys int64, err error) {
+	run := func(t *testing.T, filter func(storage.KeyFilter) storage.KeyFilter) (mostKeys int64, err error) {
 		l := newLab(t, withKeyAffinity)
 		var calls callLog
 		store := &filteringStore{Store: l.store, filter: filter}
@@ -31,7 +32,7 @@ func TestManyHeldKeys(t *testing.T) {
 		park := func(m *yekbar.Message, delay time.Duration) {
 			_, holdErr := l.store.Hold(t.Context(), &yekbar.HeldMessage{
 				Consumer: "inventory", MessageID: m.ID, Message: *m, State: yekbar.StateParked, Reason: yekbar.ReasonDelayed, Delay: delay, Ordered: true,
-			})
+			}, storage.AnyVersion)
 			err = errors.Join(err, holdErr)
 		}
 		for i := range others {
@@ -49,7 +50,7 @@ func TestManyHeldKeys(t *testing.T) {
 	}
 	prove(t, []guarantee{
 		{"messages keep their order", func(t *testing.T, twin bool) error {
-			_, err := run(t, func(f abilities.KeyFilter) abilities.KeyFilter {
+			_, err := run(t, func(f storage.KeyFilter) storage.KeyFilter {
 				if twin && f.Among != nil {
 					f.Among = []string{"another key"}
 				}
@@ -58,9 +59,9 @@ func TestManyHeldKeys(t *testing.T) {
 			return err
 		}},
 		{"the worker reads few of them; with a store that returns all, the order holds too", func(t *testing.T, twin bool) error {
-			most, err := run(t, func(f abilities.KeyFilter) abilities.KeyFilter {
+			most, err := run(t, func(f storage.KeyFilter) storage.KeyFilter {
 				if twin {
-					return abilities.KeyFilter{}
+					return storage.KeyFilter{}
 				}
 				return f
 			})
@@ -77,13 +78,13 @@ func TestManyHeldKeys(t *testing.T) {
 
 // A filteringStore changes the filter of HeldKeys, and notes the longest answer.
 type filteringStore struct {
-	*memstore.Store
-	filter func(abilities.KeyFilter) abilities.KeyFilter
+	*memtest.Store
+	filter func(storage.KeyFilter) storage.KeyFilter
 	most   atomic.Int64
 }
 
-func (s *filteringStore) HeldKeys(ctx context.Context, consumer string) ([]string, error) {
-	keys, err := s.Store.HeldKeys(abilities.WithKeyFilter(ctx, s.filter(abilities.KeyFilterOf(ctx))), consumer)
+func (s *filteringStore) HeldKeys(ctx context.Context, consumer string, filter storage.KeyFilter) ([]string, error) {
+	keys, err := s.Store.HeldKeys(ctx, consumer, s.filter(filter))
 	s.most.Store(max(s.most.Load(), int64(len(keys))))
 	return keys, err
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -72,7 +74,7 @@ func TestReassignedKeys(t *testing.T) {
 				runFor(10 * time.Second)
 				ms := keyMessages("A", 4)
 				held.Consumer, held.MessageID, held.Message, held.Ordered, held.Attempts = "inventory", "A-1", *ms[0], true, 1
-				take := func() { _, err = l.store.Hold(context.WithoutCancel(t.Context()), held) }
+				take := func() { _, err = l.store.Hold(context.WithoutCancel(t.Context()), held, storage.AnyVersion) }
 				store.afterHeldKeys.Store(&take)
 				source.assignments.Add(1)
 				publish(t, l.broker, ms...)
@@ -81,7 +83,7 @@ func TestReassignedKeys(t *testing.T) {
 					err = errors.Join(err, errors.New("later messages overtook the first one: "+calls.ofKey("A")))
 				}
 				if held.State == yekbar.StateDead {
-					err = errors.Join(err, l.store.Replay(t.Context(), "inventory", "A-1", nil, operator))
+					err = errors.Join(err, l.store.Replay(t.Context(), "inventory", "A-1", storage.AnyVersion, nil, operator))
 				}
 				runFor(3 * time.Minute)
 				if err := errors.Join(err, stop(), checkOrder(&calls, "A", 4)); err != nil {
@@ -115,7 +117,7 @@ func parkedByOtherProcess(t *testing.T, visible func(*reassigningSource) broker.
 	_, err = l.store.Hold(t.Context(), &yekbar.HeldMessage{
 		Consumer: "inventory", MessageID: "A-1", Message: *ms[0], State: yekbar.StateParked,
 		Reason: yekbar.ReasonDelayed, Delay: time.Minute, Ordered: true, Attempts: 1,
-	})
+	}, storage.AnyVersion)
 	if err != nil {
 		return errors.Join(err, stop())
 	}
@@ -141,12 +143,12 @@ func (m *reassigningSource) Assignments() uint64 { return m.assignments.Load() }
 // A hookedStore calls afterHeldKeys once, when it has read the held keys but not
 // yet returned them.
 type hookedStore struct {
-	*memstore.Store
+	*memtest.Store
 	afterHeldKeys atomic.Pointer[func()]
 }
 
-func (l *hookedStore) HeldKeys(ctx context.Context, consumer string) ([]string, error) {
-	keys, err := l.Store.HeldKeys(ctx, consumer)
+func (l *hookedStore) HeldKeys(ctx context.Context, consumer string, filter storage.KeyFilter) ([]string, error) {
+	keys, err := l.Store.HeldKeys(ctx, consumer, filter)
 	if then := l.afterHeldKeys.Swap(nil); then != nil {
 		(*then)()
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -188,7 +189,7 @@ func TestAStoppingWorkerGivesAKeyBackInItsOrder(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				source := &nackLog{Source: newBroker(t, ms...).Source(topic)}
-				consumer := must.Get(yekbar.NewConsumer("inventory", memstore.New(), untilCancelled, yekbar.Config{}))
+				consumer := must.Get(yekbar.NewConsumer("inventory", memtest.New(), untilCancelled, yekbar.Config{}))
 				_, stop := startWorker(t, source, consumer, worker.Config{Concurrency: 1, Prefetch: 20, Grace: time.Second})
 				runFor(time.Second)
 				_ = stop() // it reports the handler that was cut off
@@ -216,7 +217,7 @@ func TestARunningWorkerGivesAKeyBackAtOnce(t *testing.T) {
 			log.add(m)
 			return nil
 		}
-		consumer := must.Get(yekbar.NewConsumer("inventory", memstore.New(), handle, yekbar.Config{Timeout: caps.Lease - time.Second}))
+		consumer := must.Get(yekbar.NewConsumer("inventory", memtest.New(), handle, yekbar.Config{Timeout: caps.Lease - time.Second}))
 
 		ms := keyMessages("a", 6)
 		publish(t, b, keyMessages("b", 1)[0], ms[0])
@@ -263,7 +264,7 @@ func TestAdaptiveBatchesOfOneKeyAreLonger(t *testing.T) {
 func TestABatchHandlerGetsAtMost100MessagesOfOneKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var largest atomic.Int64
-		db := &database{Store: memstore.New(), killed: new(atomic.Bool)}
+		db := &database{Store: memtest.New(), killed: new(atomic.Bool)}
 		db.commitTime.Store(int64(time.Millisecond))
 		consumer := must.Get(yekbar.NewBatchConsumer("inventory", db, func(_ context.Context, _ *memstore.Tx, ms []*yekbar.Message) error {
 			largest.Store(max(largest.Load(), int64(len(ms))))

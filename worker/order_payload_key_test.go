@@ -12,7 +12,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -51,7 +53,7 @@ func (l *lab) wantKeyLog(key, want string) error {
 }
 
 func (l *lab) replayWith(id string, payload []byte) {
-	must.Succeed(l.t, l.store.Replay(l.t.Context(), "inventory", id, payload, yekbar.Actor{Name: "test", Reason: "corrected"}))
+	must.Succeed(l.t, l.store.Replay(l.t.Context(), "inventory", id, storage.AnyVersion, payload, yekbar.Actor{Name: "test", Reason: "corrected"}))
 }
 
 func warnsOf(all []yekbar.Warning, text string) bool {
@@ -112,7 +114,7 @@ func TestAKeyFromThePayload(t *testing.T) {
 func TestAWrappedConsumerKeepsTheOrderOfItsKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var applied []string
-		c := must.Get(yekbar.NewConsumer("inventory", memstore.New(), func(_ context.Context, _ *memstore.Tx, m *yekbar.Message) error {
+		c := must.Get(yekbar.NewConsumer("inventory", memtest.New(), func(_ context.Context, _ *memstore.Tx, m *yekbar.Message) error {
 			if m.ID == "1" {
 				sleep(time.Second) // without the key, the second message would overtake this one
 			}

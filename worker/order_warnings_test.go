@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -83,7 +84,7 @@ func (*orderedSource) Capabilities() broker.Capabilities {
 
 func TestTheSourceLearnsWhetherOrderIsNeeded(t *testing.T) {
 	handler := func(context.Context, *memstore.Tx, *yekbar.Message) error { return nil }
-	consumer, err := yekbar.NewConsumer("stock", memstore.New(), handler, yekbar.Config{})
+	consumer, err := yekbar.NewConsumer("stock", memtest.New(), handler, yekbar.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}

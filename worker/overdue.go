@@ -115,7 +115,7 @@ func (w *Worker) watchOverdue(ctx context.Context) {
 func (w *Worker) findOverdue(jobs []*job) {
 	for _, j := range jobs {
 		// A job whose key is held will be parked in any case, which costs far less in bulk.
-		joinsItsKey := j.kept.Load() && w.can.Parking != nil && w.keyIsHeld(j)
+		joinsItsKey := j.kept.Load() && w.keyIsHeld(j)
 		if joinsItsKey || !w.mayWait(j, 0) {
 			w.carryOut(w.queue.makeOverdueUnlessReserved(j))
 		}

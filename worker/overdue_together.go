@@ -139,7 +139,7 @@ func (a *attempt) parkAll(jobs []*job) (map[*job]yekbar.Claimed, error) {
 	ctx, cancel := request.Detached(a.ctx)
 	defer cancel()
 	began := time.Now()
-	answers, err := w.can.Parking.ParkAll(ctx, messages, togetherWait)
+	answers, err := w.store.ParkAll(ctx, messages, togetherWait)
 	if err != nil {
 		return nil, err
 	}

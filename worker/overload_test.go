@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/push"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -109,9 +110,9 @@ func (s distantStore) withCommitTrip(claim yekbar.Claim, fn func(context.Context
 	}
 }
 
-func (s distantStore) Hold(ctx context.Context, h *yekbar.HeldMessage) (held bool, err error) {
+func (s distantStore) Hold(ctx context.Context, h *yekbar.HeldMessage, version yekbar.Version) (held bool, err error) {
 	err = s.withTrips(ctx, 3, func() error {
-		held, err = s.Store.Hold(ctx, h)
+		held, err = s.Store.Hold(ctx, h, version)
 		return err
 	})
 	return held, err
@@ -137,7 +138,7 @@ func (s distantStore) TakeDue(ctx context.Context, consumer string, limit int, l
 	return due, err
 }
 
-func (s distantStore) Start(ctx context.Context, consumer, id string, lasts time.Duration) (earlier yekbar.Attempts, err error) {
+func (s distantStore) Start(ctx context.Context, consumer, id string, lasts time.Duration) (earlier storage.Attempts, err error) {
 	err = s.withTrips(ctx, 1, func() error {
 		earlier, err = s.Store.Start(ctx, consumer, id, lasts)
 		return err

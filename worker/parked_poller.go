@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/run/gather"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/worker/internal/channel"
 )
 
@@ -109,7 +110,7 @@ func (p *poller) expect(delay time.Duration) {
 // the message. That job then gets the new lease.
 func (p *poller) add(j *job) (ok bool) {
 	// The version is computed from the content, because a user's store may leave Version empty.
-	j.takenAs = j.id() + string(j.parked.ContentVersion())
+	j.takenAs = j.id() + string(storage.ContentVersion(j.parked))
 
 	p.mu.Lock()
 	defer p.mu.Unlock()

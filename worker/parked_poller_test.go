@@ -8,13 +8,14 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 // A polledStore counts the polls for parked messages.
 type polledStore struct {
-	*memstore.Store
+	*memtest.Store
 	polls int
 }
 
@@ -27,7 +28,7 @@ func (s *polledStore) TakeDue(ctx context.Context, consumer string, limit int, l
 // that moment, so this test calls the poller itself.
 func TestNothingIsLeasedForAClosedQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := &polledStore{Store: memstore.New()}
+		store := &polledStore{Store: memtest.New()}
 		handler := func(context.Context, *memstore.Tx, *yekbar.Message) error { return nil }
 		consumer := must.Get(yekbar.NewConsumer("stock", store, handler, yekbar.Config{}))
 		source := membroker.New(membroker.Config{Capabilities: membroker.Typical()}).Source("orders")

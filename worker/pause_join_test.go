@@ -11,13 +11,16 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
 // A pauseDenyingStore stands for a database user who may not write the audit log.
-type pauseDenyingStore struct{ *memstore.Store }
+type pauseDenyingStore struct{ *memtest.Store }
 
 func (pauseDenyingStore) SetPaused(context.Context, string, bool, yekbar.Actor) error {
 	return errors.New("INSERT command denied")
@@ -60,7 +63,7 @@ func runOneParked(t *testing.T, store yekbar.Store[*memstore.Tx], subscription s
 		State:     yekbar.StateParked,
 		Reason:    yekbar.ReasonDelayed,
 	}
-	if _, err := store.(yekbar.HoldingStore).Hold(t.Context(), due); err != nil {
+	if _, err := whole.Backend(store).Hold(t.Context(), due, storage.AnyVersion); err != nil {
 		t.Fatal(err)
 	}
 
@@ -73,8 +76,8 @@ func runOneParked(t *testing.T, store yekbar.Store[*memstore.Tx], subscription s
 // During a recovery, an effect that ran on would repeat calls that the database has forgotten.
 func TestAWorkerThatCannotJoinAPauseDoesNotStart(t *testing.T) {
 	for command, subscription := range map[recovery.Subject]string{recovery.Recover: recovery.Effects, recovery.PauseAll: "orders"} {
-		storeAt := func(t *testing.T, stage recovery.Stage) *memstore.Store {
-			store := memstore.New()
+		storeAt := func(t *testing.T, stage recovery.Stage) *memtest.Store {
+			store := memtest.New()
 			if err := command.Write(t.Context(), store, recovery.State{Stage: stage}, yekbar.Actor{Name: "operator", Reason: "test"}); err != nil {
 				t.Fatal(err)
 			}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -77,7 +78,7 @@ func TestPausedByAnOperator(t *testing.T) {
 
 // A cutPauseStore loses its connection when it is first asked for a pause.
 type cutPauseStore struct {
-	*memstore.Store
+	*memtest.Store
 	asked atomic.Bool
 }
 
@@ -90,7 +91,7 @@ func (s *cutPauseStore) Paused(ctx context.Context, consumer string) (yekbar.Act
 
 func TestAPauseHoldsAfterALostConnectionAtTheStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := &cutPauseStore{Store: memstore.New()}
+		store := &cutPauseStore{Store: memtest.New()}
 		consumer, err := yekbar.NewConsumer("inventory", store, applyAll, yekbar.Config{})
 		if err := errors.Join(err, store.SetPaused(t.Context(), "inventory", true, operator)); err != nil {
 			t.Fatal(err)

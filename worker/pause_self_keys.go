@@ -41,7 +41,7 @@ func (w *Worker) pauseIfOverdue(ctx context.Context) {
 // because effects and messages that were parked earlier wait there without passing this worker.
 func (w *Worker) countWaiting(ctx context.Context, s *failures.Streak) {
 	keys := s.KeysToCount()
-	if len(keys) == 0 || w.can.Operator == nil {
+	if len(keys) == 0 {
 		return
 	}
 
@@ -56,7 +56,7 @@ func (w *Worker) countWaiting(ctx context.Context, s *failures.Streak) {
 	for _, key := range keys {
 		filter.OrderingKey = key
 		held := 0
-		for _, err := range w.can.Survey().Heads(ctx, filter) {
+		for _, err := range w.store.Heads(ctx, filter) {
 			if err != nil {
 				w.log.Debug("the messages behind failed ones can't be counted now", "error", err)
 				return

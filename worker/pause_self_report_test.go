@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -79,7 +80,7 @@ func TestARollbackEndsTheReportOfASelfPause(t *testing.T) {
 		must.Succeed(t, broken.stop())
 		wantReport(false, "after it has stopped")
 
-		must.Get(l.store.AddFailure(t.Context(), "inventory", yekbar.SelfPauseID, "the report of a killed worker"))
+		must.Get(l.store.AddFailure(t.Context(), "inventory", storage.SelfPauseID, "the report of a killed worker"))
 		repaired := l.start(applyAll, yekbar.Config{}, worker.Config{})
 		runFor(3 * time.Second)
 		wantReport(false, "after a kill and a rollback")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -249,7 +250,7 @@ func TestHandlerFailsForEveryMessage(t *testing.T) {
 				if twin {
 					break
 				}
-				if err := l.store.Discard(t.Context(), h.Consumer, h.MessageID, operator); err != nil {
+				if err := l.store.Discard(t.Context(), h.Consumer, h.MessageID, storage.AnyVersion, operator); err != nil {
 					return err
 				}
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -21,13 +22,13 @@ import (
 // A pooledStore lets transactions and the question about the pause wait for a connection, in the
 // order of their arrival, as a driver's pool does.
 type pooledStore struct {
-	*memstore.Store
+	*memtest.Store
 	inUse     chan struct{}
 	hidesSize bool // so the workers share nothing
 }
 
 func newPooledStore(connections int, hidesSize bool) *pooledStore {
-	return &pooledStore{Store: memstore.New(), inUse: make(chan struct{}, connections), hidesSize: hidesSize}
+	return &pooledStore{Store: memtest.New(), inUse: make(chan struct{}, connections), hidesSize: hidesSize}
 }
 
 func (s *pooledStore) Pool() (any, int) {
@@ -249,7 +250,7 @@ func poolGuarantees(connections int) []guarantee {
 	}
 }
 
-func plan(t *testing.T, s *memstore.Store, e *effect.Effect[*memstore.Tx], ms ...*yekbar.Message) {
+func plan(t *testing.T, s *memtest.Store, e *effect.Effect[*memstore.Tx], ms ...*yekbar.Message) {
 	for _, m := range ms {
 		must.Succeed(t, s.InTx(t.Context(), func(ctx context.Context, tx *memstore.Tx) error { return e.Plan(ctx, tx, m) }))
 	}

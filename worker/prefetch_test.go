@@ -35,6 +35,9 @@ func TestPrefetchGrowsWhileHandlersAreFast(t *testing.T) {
 				publish(t, b, messages(1000)...)
 				p := &fakeConsumer{process: func(context.Context, *yekbar.Message) error { sleep(c.handler); return nil }}
 				_, stop := startWorker(t, b.Source(topic), p, worker.Config{Concurrency: 4})
+				if caps.MaxAttempts > 0 {
+					runFor(500 * time.Millisecond) // handlers wait for messages near the limit first
+				}
 				runFor(500 * c.handler)
 				if got := b.Counts(topic); got.Acked != 1000 || got.MostHeld != c.wantHeld {
 					t.Errorf("the broker's counts are %+v, want %d held at most", got, c.wantHeld)

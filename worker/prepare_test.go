@@ -12,12 +12,16 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
 // A failingChecker is a store whose checks return errs, one after the other.
-type failingChecker struct{ errs []error }
+type failingChecker struct {
+	*memtest.Store
+	errs []error
+}
 
 func (c *failingChecker) Check(context.Context) error {
 	if len(c.errs) == 0 {
@@ -31,8 +35,8 @@ func (c *failingChecker) Check(context.Context) error {
 func TestRunChecksTheStoreFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBroker(t, messages(1)...)
-		w, err := worker.New(b.Source(topic), &fakeConsumer{store: &failingChecker{[]error{yekbar.ErrUnavailable, yekbar.ErrTransient, yekbar.ErrSchema}}},
-			worker.Config{Logger: slog.New(slog.DiscardHandler)})
+		store := &failingChecker{Store: memtest.New(), errs: []error{yekbar.ErrUnavailable, yekbar.ErrTransient, yekbar.ErrSchema}}
+		w, err := worker.New(b.Source(topic), &fakeConsumer{store: store}, worker.Config{Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -50,12 +54,12 @@ func TestRunChecksTheStoreFirst(t *testing.T) {
 
 // A failingRegister is a store whose first registration returns err.
 type failingRegister struct {
-	*memstore.Store
+	*memtest.Store
 	err   error
 	calls int
 }
 
-func (s *failingRegister) Register(ctx context.Context, r yekbar.Registration) error {
+func (s *failingRegister) Register(ctx context.Context, r storage.Registration) error {
 	s.calls++
 	if s.calls == 1 {
 		return fmt.Errorf("register: %w", s.err)

@@ -27,7 +27,7 @@ func TestNewRefusesWhatDoesNotFit(t *testing.T) {
 	}{
 		{"topics", many, worker.Config{}, "yekbar.Config.Scope"},
 		{"lease", short, worker.Config{}, "yekbar.Config.Timeout"},
-		{"attempts", few, worker.Config{}, "Config.MaxAttempts"},
+		{"attempts", few, worker.Config{Order: worker.Strict, SingleProcess: true}, "Config.MaxAttempts"},
 		{"prefetch", fits, worker.Config{Concurrency: 4, Prefetch: 2}, "Prefetch (2)"},
 		{"start", fits, worker.Config{StartTimeout: 9 * time.Second}, "Config.StartTimeout"},
 		{"negative", fits, worker.Config{Concurrency: -1, Grace: -1}, "Grace"},

@@ -10,9 +10,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
-	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -48,7 +48,7 @@ func TestAPrunedInbox(t *testing.T) {
 		"both pruned and selective": {claims: strings.Repeat("-", 20) + "+-+", warned: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			b, store := newBroker(t), memstore.New()
+			b, store := newBroker(t), memtest.New()
 			source := &secondSource{Source: b.Source(topic)}
 			consumer := must.Get(yekbar.NewConsumer("inventory", store, applyAll, yekbar.Config{}))
 			for i, claim := range c.claims {

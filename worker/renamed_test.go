@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -129,7 +130,7 @@ func TestARetryStopsAfterARename(t *testing.T) {
 				if unanswered != nil {
 					old.db.pauseFails.Store(&unanswered)
 				}
-				if err := l.store.Register(t.Context(), yekbar.Registration{Consumer: "stock", FormerNames: []string{"inventory"}}); err != nil {
+				if err := l.store.Register(t.Context(), storage.Registration{Consumer: "stock", FormerNames: []string{"inventory"}}); err != nil {
 					t.Fatal(err)
 				}
 				renamed, err := yekbar.NewConsumer("stock", l.store, applyAll, yekbar.Config{})

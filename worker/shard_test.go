@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
 type shardStore struct {
-	*memstore.Store
+	*memtest.Store
 	shard string
 }
 
@@ -33,7 +34,7 @@ func TestAShardWithoutACheckOfTenantsIsRefused(t *testing.T) {
 				handled = true
 				return nil
 			}
-			consumer := must.Get(yekbar.NewConsumer("inventory", shardStore{memstore.New(), test.shard}, handle, test.config))
+			consumer := must.Get(yekbar.NewConsumer("inventory", shardStore{memtest.New(), test.shard}, handle, test.config))
 			w := must.Get(worker.New(newBroker(t, messages(1)...).Source(topic), consumer, worker.Config{Logger: logTo(new(strings.Builder))}))
 
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)

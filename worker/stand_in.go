@@ -19,7 +19,7 @@ import (
 
 // A message can't be parked while a handler runs for it, here or in another process: that handler's
 // transaction has its claim. If its delivery would keep a window full (overdue_acks.go),
-// the worker parks a stand-in. That is a copy of the message under a made-up yekbar.HeldID.
+// the worker parks a stand-in. That is a copy of the message under a made-up messageids.Held.
 //
 //  1. A new job takes over the delivery of the running job, and its place in the line of its key.
 //  2. The new job is parked as a stand-in, and acknowledged. Later messages of the key are parked
@@ -81,7 +81,7 @@ func (s *standIns) takeAll() (list []*standIn) {
 // usesStandIns reports whether the worker parks stand-ins. It can't if the broker lists its
 // acknowledged messages: the next start would take a message without a claim for a restore.
 func (w *Worker) usesStandIns() bool {
-	return w.guardsWindow() && w.can.Parking != nil && w.sourceCan.Positioner == nil
+	return w.guardsWindow() && w.sourceCan.Positioner == nil
 }
 
 // useStandIn decides that a job is parked as a stand-in, if it has to be parked.
@@ -91,7 +91,7 @@ func (j *job) useStandIn(running <-chan struct{}) {
 	}
 
 	// The ID is random, so that no other transaction can have its claim.
-	id := yekbar.HeldID([]byte("stand-in\x00" + rand.Text()))
+	id := messageids.Held([]byte("stand-in\x00" + rand.Text()))
 	j.standIn = &standIn{id: id, own: j.storedClaim(), running: running}
 }
 
@@ -255,7 +255,7 @@ func (w *Worker) endStandIn(ctx context.Context, id string, own yekbar.Claim, co
 	defer cancel()
 
 	own.Wait = standInWait
-	if err := w.can.Parking.EndStandIn(ctx, id, own, conflict); err != nil {
+	if err := w.store.EndStandIn(ctx, id, own, conflict); err != nil {
 		return err
 	}
 	channel.Signal(w.poller.wake)
@@ -265,7 +265,7 @@ func (w *Worker) endStandIn(ctx context.Context, id string, own yekbar.Claim, co
 // endDueStandIn is the step of attempt.check for a stand-in that has come from the database. The
 // consumer gets it only if its message has no ID any more, or is a conflict.
 func (w *Worker) endDueStandIn(ctx context.Context, j *job) (result jobResult, decided bool) {
-	if j.parked == nil || !isStandIn(j.parked) || w.can.Parking == nil {
+	if j.parked == nil || !isStandIn(j.parked) {
 		return jobResult{}, false
 	}
 	own, err := w.consumer.Identify(j.message)

@@ -10,7 +10,10 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -23,7 +26,7 @@ func TestAStandInThatOutlivesItsClaimIsNotAppliedAgain(t *testing.T) {
 			calls.Add(1)
 			return nil
 		}
-		store := memstore.New()
+		store := memtest.New()
 		consumer := must.Get(yekbar.NewConsumer("billing", store, handler, yekbar.Config{Retention: time.Hour, Logger: slog.New(slog.DiscardHandler)}))
 
 		c := quietWorker
@@ -38,12 +41,12 @@ func TestAStandInThatOutlivesItsClaimIsNotAppliedAgain(t *testing.T) {
 		<-time.After(25 * time.Minute)
 		must.Get(store.Hold(t.Context(), &yekbar.HeldMessage{
 			Consumer:  "billing",
-			MessageID: yekbar.HeldID([]byte("a stand-in")),
+			MessageID: messageids.Held([]byte("a stand-in")),
 			Message:   *m,
 			State:     yekbar.StateParked,
 			Reason:    yekbar.ReasonMadeWay,
 			Delay:     55 * time.Minute,
-		}))
+		}, storage.AnyVersion))
 		<-time.After(time.Hour)
 
 		if n, dead := calls.Load(), w.Stats().SetAside; n != 1 || dead != 1 {

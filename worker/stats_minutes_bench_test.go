@@ -6,14 +6,14 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
-	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 // BenchmarkMinutesForAMessage measures all that a worker does for its figures when a message
 // arrives, with as many topics as it keeps. Stats.Lag needs a part of that anyway.
 func BenchmarkMinutesForAMessage(b *testing.B) {
-	f := &figures{writer: minutes.New(minutes.Config{Store: memstore.New()})}
+	f := &figures{writer: minutes.New(minutes.Config{Store: memtest.New()})}
 	var jobs [16]*job
 	for i := range jobs {
 		jobs[i] = &job{

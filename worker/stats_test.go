@@ -11,7 +11,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -82,7 +84,7 @@ func (s agelessSource) Receive(ctx context.Context, limit int) ([]broker.Deliver
 func TestAnUnknownLagIsNotZero(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBroker(t)
-		store := memstore.New()
+		store := memtest.New()
 		consumer := must.Get(yekbar.NewConsumer("inventory", store, doNothing, yekbar.Config{}))
 		w, stop := startWorker(t, agelessSource{b.Source(topic)}, consumer, worker.Config{})
 		defer func() { must.Succeed(t, stop()) }()
@@ -105,12 +107,12 @@ func TestAnUnknownLagIsNotZero(t *testing.T) {
 
 func TestTheLagIncludesMessagesThatWereParkedBeforeTheyRan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := memstore.New()
+		store := memtest.New()
 		consumer := must.Get(yekbar.NewConsumer("inventory", store, untilCancelled, yekbar.Config{Timeout: time.Minute}))
 		must.Get(store.Hold(t.Context(), &yekbar.HeldMessage{
 			Consumer: "inventory", MessageID: "m-1", Message: yekbar.Message{ID: "m-1"},
 			State: yekbar.StateParked, Reason: yekbar.ReasonNearLimit,
-		}))
+		}, storage.AnyVersion))
 		sleep(time.Hour)
 
 		_, stop := startWorker(t, newBroker(t).Source(topic), consumer, worker.Config{})

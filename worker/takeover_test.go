@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -44,7 +45,7 @@ func TestAStopAfterATakeoverLeavesNoAppliedMessageWithTheBroker(t *testing.T) {
 					publish(t, b, &yekbar.Message{ID: fmt.Sprint(i), Topic: topic, OrderingKey: key})
 				}
 
-				consumer := must.Get(yekbar.NewConsumer("inventory", memstore.New(), func(ctx context.Context, _ *memstore.Tx, _ *yekbar.Message) error {
+				consumer := must.Get(yekbar.NewConsumer("inventory", memtest.New(), func(ctx context.Context, _ *memstore.Tx, _ *yekbar.Message) error {
 					wait.For(ctx, c.handler)
 					return ctx.Err()
 				}, yekbar.Config{}))

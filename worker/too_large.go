@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 	"github.com/yekbar-go/yekbar/worker/internal/breaker"
 	"github.com/yekbar-go/yekbar/worker/internal/request"
@@ -96,7 +97,7 @@ func (w *Worker) setAsideIfStuck(ctx context.Context, j *job) (result jobResult,
 		return jobResult{}, false
 	}
 
-	result = w.setAside(ctx, j, yekbar.ReasonAttempts, errStuck, attempts.(yekbar.Attempts))
+	result = w.setAside(ctx, j, yekbar.ReasonAttempts, errStuck, attempts.(storage.Attempts))
 	if result.decision == acknowledge {
 		w.tooLarge.stuck.Delete(j.id())
 	}
@@ -109,7 +110,7 @@ type tooLargeMessages struct {
 	// Config.Prefetch, so that they hold up only their own keys.
 	waiting atomic.Int64
 
-	// stuck maps a message ID to its yekbar.Attempts, if the handler was stuck in the last attempt.
+	// stuck maps a message ID to its storage.Attempts, if the handler was stuck in the last attempt.
 	stuck sync.Map
 
 	// The last report for Health.

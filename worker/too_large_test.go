@@ -12,7 +12,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/run/handling"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -217,8 +219,8 @@ func TestAMessageThatIsTooLargeUsesUpNoMoreHandlers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, nil)
 		limit, _ := l.smallDatabase()
-		db := unwrapping{&database{Store: l.store, killed: new(atomic.Bool)}}
-		l.changeDatabase(db.database)
+		db := &database{Store: l.store, killed: new(atomic.Bool)}
+		l.changeDatabase(db)
 		publish(t, l.broker, large("large", ""))
 		release := make(chan struct{})
 		c := &fakeConsumer{store: db, process: func(ctx context.Context, m *yekbar.Message) error {
@@ -269,7 +271,7 @@ func TestAParkedMessageThatIsTooLargeLetsOthersBeTaken(t *testing.T) {
 		l.smallDatabase()
 		for i, m := range []*yekbar.Message{large("large", ""), {ID: "small"}} {
 			h := &yekbar.HeldMessage{Consumer: "inventory", MessageID: m.ID, Message: *m, State: yekbar.StateParked, Delay: time.Duration(i) * time.Minute}
-			if _, err := l.store.Hold(t.Context(), h); err != nil {
+			if _, err := l.store.Hold(t.Context(), h, storage.AnyVersion); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -288,7 +290,7 @@ func TestAParkedMessageThatIsTooLargeLetsOthersBeTaken(t *testing.T) {
 func TestLargeMessagesAreFetchedByTheirBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		src := &heavySource{Source: newBroker(t).Source(topic), header: yekbar.Header{{Value: make([]byte, 10<<20)}}}
-		slow := &fakeConsumer{store: memstore.New(), process: func(context.Context, *yekbar.Message) error {
+		slow := &fakeConsumer{store: memtest.New(), process: func(context.Context, *yekbar.Message) error {
 			sleep(100 * time.Millisecond)
 			return nil
 		}}
@@ -306,7 +308,7 @@ func TestLargeMessagesAreFetchedByTheirBytes(t *testing.T) {
 func TestUndecodableMessagesAreFetchedByTheirBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		src := &heavySource{Source: newBroker(t).Source(topic), raw: make([]byte, 10<<20)}
-		db := &database{Store: memstore.New(), killed: new(atomic.Bool)}
+		db := &database{Store: memtest.New(), killed: new(atomic.Bool)}
 		db.holdAnswerTime.Store(int64(2 * time.Second))
 		_, stop := startWorker(t, src, &fakeConsumer{store: db}, worker.Config{Concurrency: 1, Prefetch: 1000})
 		runFor(time.Second)
@@ -318,11 +320,6 @@ func TestUndecodableMessagesAreFetchedByTheirBytes(t *testing.T) {
 		}
 	})
 }
-
-// unwrapping lets a fakeConsumer find the store of a database, and claim there.
-type unwrapping struct{ *database }
-
-func (u unwrapping) Unwrap() any { return u.Store }
 
 // A heavySource delivers messages that share one header: first one, then as many as
 // the worker asks for.

@@ -10,8 +10,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -105,11 +106,11 @@ func TestOldEventsThatAreApplied(t *testing.T) {
 
 // countedWatermarks counts the reads of the watermark. In a real database, each is a transaction.
 type countedWatermarks struct {
-	*memstore.Store
+	*memtest.Store
 	reads atomic.Int64
 }
 
-func (s *countedWatermarks) Watermark(ctx context.Context, consumer string, retention time.Duration) (yekbar.Window, error) {
+func (s *countedWatermarks) Watermark(ctx context.Context, consumer string, retention time.Duration) (storage.Window, error) {
 	s.reads.Add(1)
 	return s.Store.Watermark(ctx, consumer, retention)
 }
@@ -139,7 +140,7 @@ func TestOldHistorySharesReadsOfTheWatermark(t *testing.T) {
 }
 
 // keptClaims moves the watermark, but has not yet deleted the claims before it.
-type keptClaims struct{ *memstore.Store }
+type keptClaims struct{ *memtest.Store }
 
 func (keptClaims) Prune(context.Context, string, int) (int, bool, error) { return 0, false, nil }
 

@@ -12,6 +12,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -118,7 +121,7 @@ func TestRetention(t *testing.T) {
 // endlessPruning is a store that always has more expired claims. Each transaction
 // that deletes some takes a tenth of a second.
 type endlessPruning struct {
-	*memstore.Store
+	*memtest.Store
 	finishes atomic.Bool // one transaction deletes all
 }
 
@@ -207,7 +210,7 @@ func TestAnOldMessageComesAgain(t *testing.T) {
 			_, err := s.Hold(t.Context(), &yekbar.HeldMessage{
 				Consumer: "inventory", MessageID: "parked", Message: yekbar.Message{ID: "parked", OrderingKey: "A"},
 				State: yekbar.StateParked, Reason: yekbar.ReasonDelayed, Delay: time.Minute, Ordered: true,
-			})
+			}, storage.AnyVersion)
 			return errors.Join(err, s.prune(t.Context()))
 		})
 	})
@@ -215,7 +218,7 @@ func TestAnOldMessageComesAgain(t *testing.T) {
 
 // latePruning deletes old claims only just after one was read.
 type latePruning struct {
-	*memstore.Store
+	*memtest.Store
 	pruned atomic.Int64
 }
 
@@ -232,9 +235,11 @@ func (s *latePruning) Claim(ctx context.Context, consumer, id string) (yekbar.Cl
 	return c, errors.Join(err, s.prune(ctx))
 }
 
+func (s *latePruning) Trail() trail.Reader { return claimByClaim{s.Store.Trail(), s} }
+
 // countedPruning is a user's wrapper of Prune.
 type countedPruning struct {
-	*memstore.Store
+	*memtest.Store
 	calls atomic.Int64
 }
 

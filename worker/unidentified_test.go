@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -72,7 +73,7 @@ func TestCopiesThatDiedWithoutTheirIDAreReplayedOnce(t *testing.T) {
 				l, ms := newLab(t, nil), messages(9)
 				replayAll := func() {
 					for _, h := range heldMessages(t, l.store) {
-						if err := l.store.Replay(t.Context(), h.Consumer, h.MessageID, nil, operator); err != nil {
+						if err := l.store.Replay(t.Context(), h.Consumer, h.MessageID, storage.AnyVersion, nil, operator); err != nil {
 							t.Fatal(name, err)
 						}
 					}

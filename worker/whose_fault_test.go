@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -193,7 +194,7 @@ func TestVictimsOfABrokenRelease(t *testing.T) {
 		run(permanent, &yekbar.Message{ID: "before the last success"})
 		run(applyAll, &yekbar.Message{ID: "conflict"})
 		run(permanent, append(ms[:10:10], &yekbar.Message{ID: "conflict", Payload: []byte("other")}, &yekbar.Message{ID: "discarded"})...)
-		errs = append(errs, l.store.Discard(t.Context(), "inventory", "discarded", operator))
+		errs = append(errs, l.store.Discard(t.Context(), "inventory", "discarded", storage.AnyVersion, operator))
 		run(permanent, ms[10:]...)
 		run(applyAll)
 		var dead []string

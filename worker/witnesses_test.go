@@ -10,8 +10,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/run/gather"
-	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -75,7 +75,7 @@ func TestDatabaseFailover(t *testing.T) {
 			publish(t, l.broker, ms[10:]...)
 			runFor(time.Millisecond) // the consumer tries again by itself, so no attempt fails
 			if !twin {
-				p.db.Store = memstore.New()
+				p.db.Store = memtest.New()
 			}
 			p.db.down.Store(false)
 			runFor(time.Minute)
@@ -104,7 +104,7 @@ func TestDatabaseFailover(t *testing.T) {
 			runFor(time.Minute)
 			if twin {
 				p.db.down.Store(true)
-				p.db.Store = memstore.New()
+				p.db.Store = memtest.New()
 				p.db.down.Store(false)
 				runFor(time.Minute)
 			}

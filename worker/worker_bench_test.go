@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -27,7 +28,7 @@ func BenchmarkWorker(b *testing.B) {
 				left <- struct{}{}
 			}
 			var peak uint64
-			p := &fakeConsumer{process: func(context.Context, *yekbar.Message) error {
+			p := &fakeConsumer{store: allApplied{memtest.New()}, process: func(context.Context, *yekbar.Message) error {
 				select {
 				case <-left:
 				default:
@@ -103,4 +104,12 @@ type uncountedConsumer struct{ *fakeConsumer }
 
 func (f uncountedConsumer) Process(ctx context.Context, m *yekbar.Message) (yekbar.Result, error) {
 	return yekbar.Result{Outcome: yekbar.Applied}, f.process(ctx, m)
+}
+
+// allApplied finds a claim of every message. The benchmark writes none, because claims would fill
+// the heap. The worker would take that for a restored database.
+type allApplied struct{ *memtest.Store }
+
+func (allApplied) Claim(context.Context, string, string) (yekbar.Claimed, error) {
+	return yekbar.Claimed{State: yekbar.StateApplied}, nil
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -49,7 +50,7 @@ func TestEachMessageTakesEffectOnce(t *testing.T) {
 		b.Repeat(1)
 		b.DropAcks(20)
 		b.DropAckReplies(20)
-		store := memstore.New()
+		store := memtest.New()
 		var failures atomic.Int64
 		handler := func(ctx context.Context, tx *memstore.Tx, m *yekbar.Message) error {
 			if err := takeUnit(ctx, tx, m); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -80,7 +81,7 @@ var sourceWrappers = map[string]func(editingSource) broker.Source{
 }
 
 // A killedStore loses the positions, as a worker does that is killed before it saves them.
-type killedStore struct{ *memstore.Store }
+type killedStore struct{ *memtest.Store }
 
 func (killedStore) SavePositions(context.Context, string, map[string]string) error { return nil }
 

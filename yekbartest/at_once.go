@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // A handler that waits for another one's lock can't be told from a slow one. So the
@@ -41,7 +42,7 @@ func (r *trial[Tx]) atOnce() error {
 		})
 	}
 	want := len(lanes)
-	if !r.Store.Features().LockWait {
+	if storage.HasOneWriter(r.backend) {
 		want = 1 // SQLite begins one transaction at a time
 	}
 	limit := min(r.process.Timeout()/4, longestWait)

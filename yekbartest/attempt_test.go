@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/yekbartest"
@@ -24,7 +25,7 @@ func TestAHandlerIsToldTheChosenAttempt(t *testing.T) {
 		t.Errorf("called directly, the handler was told %d, %v; want 2, false", number, last)
 	}
 
-	consumer := must.Get(yekbar.NewConsumer("inventory", memstore.New(), handler, yekbar.Config{}))
+	consumer := must.Get(yekbar.NewConsumer("inventory", memtest.New(), handler, yekbar.Config{}))
 	must.Get(consumer.Process(yekbartest.WithAttempt(t.Context(), 10, true), m))
 	if number != 10 || !last {
 		t.Errorf("called by Process, the handler was told %d, %v; want 10, true", number, last)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/yekbartest"
@@ -33,7 +34,7 @@ func TestAnEffectIDFromAnEmptyMessageIDIsFound(t *testing.T) {
 		err := yekbartest.Try(t, yekbartest.Fixture[*memstore.Tx]{
 			Messages: []*yekbar.Message{{Payload: []byte("[1]")}, {Payload: []byte("[2]")}},
 			New: func(testing.TB) yekbartest.Instance[*memstore.Tx] {
-				return yekbartest.Instance[*memstore.Tx]{Store: memstore.New(), Consumer: consumer}
+				return yekbartest.Instance[*memstore.Tx]{Store: memtest.New(), Consumer: consumer}
 			},
 		})
 		if (err != nil) != c.wrong || c.wrong && !strings.Contains(err.Error(), "m.ID") {

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/run/handling"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 var errOnPurpose = errors.New("yekbartest: the attempt failed on purpose")
@@ -99,10 +99,10 @@ func (s *faultyStore[Tx]) Attempt(ctx context.Context, claims []yekbar.Claim, fn
 	})
 }
 
-// AttemptStatements implements yekbar.StatementStore. The handler has returned already.
+// AttemptStatements implements storage.StatementStore. The handler has returned already.
 func (s *faultyStore[Tx]) AttemptStatements(ctx context.Context, claims []yekbar.Claim, ss [][]yekbar.Statement) ([]yekbar.Claimed, error) {
-	store := abilities.Of(s.Store).Statements
-	if store == nil {
+	store, ok := yekbar.Find[storage.StatementStore](s.Store)
+	if !ok {
 		return nil, fmt.Errorf("yekbartest: %T can't run a StatementHandler: %w", s.Store, yekbar.ErrUnsupported)
 	}
 	return withFault(ctx, claims, func(f *fault) ([]yekbar.Claimed, error) {
@@ -111,15 +111,6 @@ func (s *faultyStore[Tx]) AttemptStatements(ctx context.Context, claims []yekbar
 		}
 		return store.AttemptStatements(ctx, claims, ss)
 	})
-}
-
-// InTx implements yekbar.TxStore, without faults. An outbox.Replier needs it.
-func (s *faultyStore[Tx]) InTx(ctx context.Context, fn func(context.Context, Tx) error) error {
-	store, ok := s.Store.(yekbar.TxStore[Tx])
-	if !ok {
-		return fmt.Errorf("yekbartest: %T has no InTx: %w", s.Store, yekbar.ErrUnsupported)
-	}
-	return store.InTx(ctx, fn)
 }
 
 // withFault makes one attempt with the context's fault.

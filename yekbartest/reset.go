@@ -2,12 +2,11 @@ package yekbartest
 
 import (
 	"context"
-	"fmt"
 	"testing"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // resetTimeout bounds the wait for open transactions.
@@ -41,30 +40,31 @@ func Reset(t testing.TB, store any) {
 }
 
 func reset(ctx context.Context, store any, by yekbar.Actor) error {
-	can := abilities.Of(store)
-	effects := runningEffects(ctx, store, can)
-	if err := emptyStore(ctx, store, can, by); err != nil {
+	backend, err := storage.Of(store)
+	if err != nil {
+		return err
+	}
+
+	effects := runningEffects(ctx, backend)
+	if err := emptyStore(ctx, backend, by); err != nil {
 		return err
 	}
 
 	for _, effect := range effects {
-		if err := can.Registry.Register(ctx, effect); err != nil {
+		if err := backend.Register(ctx, effect); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func emptyStore(ctx context.Context, store any, can *abilities.Set, by yekbar.Actor) error {
-	if memory, ok := can.Memory(); ok {
+func emptyStore(ctx context.Context, backend storage.Backend, by yekbar.Actor) error {
+	// Only memstore can empty itself. No store with a database has such a method.
+	if memory, ok := yekbar.Find[interface{ Reset(by yekbar.Actor) }](backend); ok {
 		memory.Reset(by)
 		return nil
 	}
 
-	if can.SQL == nil || can.Migrator == nil {
-		return fmt.Errorf("%T is not a store of Yekbar; pass the store itself, or give your wrapper a method Unwrap() any", store)
-	}
-
-	defer can.ForgetInstallation()
-	return resetSQL(ctx, can, by)
+	defer storage.SQLOf(backend).ForgetInstallation()
+	return resetSQL(ctx, backend, by)
 }

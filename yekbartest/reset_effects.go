@@ -5,25 +5,23 @@ import (
 	"slices"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
-	"github.com/yekbar-go/yekbar/internal/records/survey"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // runningEffects returns the effects whose workers are not known to have stopped. A worker
 // registers its effect only at its start, and commands and the console know effects by that.
 // After an error it returns none, because Reset must also work on damaged tables.
-func runningEffects(ctx context.Context, store any, can *abilities.Set) (effects []yekbar.Registration) {
-	operator, err := operate.New(store)
+func runningEffects(ctx context.Context, backend storage.Backend) (effects []storage.Registration) {
+	operator, err := operate.New(backend)
 	if err != nil {
 		return nil
 	}
-	consumers, _ := survey.Consumers(ctx, can.Operator)
+	consumers, _ := backend.ListConsumers(ctx)
 	for _, c := range consumers {
 		if c.Subscription == recovery.Effects {
-			effects = append(effects, yekbar.Registration{Consumer: c.Name, Subscription: c.Subscription})
+			effects = append(effects, storage.Registration{Consumer: c.Name, Subscription: c.Subscription})
 		}
 	}
 	if len(effects) == 0 {
@@ -34,7 +32,7 @@ func runningEffects(ctx context.Context, store any, can *abilities.Set) (effects
 	if err != nil {
 		return nil
 	}
-	return slices.DeleteFunc(effects, func(effect yekbar.Registration) bool {
+	return slices.DeleteFunc(effects, func(effect storage.Registration) bool {
 		workers := activity.Consumers[effect.Consumer] // nil if they have not reported since the last reset
 		return workers != nil && workers.Running == 0
 	})

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/catalog/tables"
 	"github.com/yekbar-go/yekbar/internal/records/initialrows"
@@ -36,16 +35,16 @@ type sqlReset struct {
 	state   initialrows.State
 }
 
-func resetSQL(ctx context.Context, can *abilities.Set, by yekbar.Actor) error {
+func resetSQL(ctx context.Context, backend storage.Backend, by yekbar.Actor) error {
 	var r sqlReset
-	r.db, r.dialect, r.names = can.SQL.Database()
+	r.db, r.dialect, r.names = storage.SQLOf(backend).Database()
 	if r.db == nil {
 		return errors.New("the store has no pool")
 	}
 
 	var lastConflict error
 	for {
-		err := r.complete(ctx, can.Migrator)
+		err := r.complete(ctx, storage.MigratorOf(backend))
 		if err == nil {
 			err = r.empty(ctx, by)
 		}

@@ -10,13 +10,15 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 func TestResetOfMemstore(t *testing.T) {
-	ctx, store := t.Context(), memstore.New()
+	ctx, store := t.Context(), memtest.New()
 	box := must.Get(outbox.New(store, outbox.Config{}))
 	consumer := must.Get(yekbar.NewConsumer("orders", store, func(ctx context.Context, tx *memstore.Tx, _ *yekbar.Message) error {
 		sales, _ := tx.Get("sales")
@@ -42,7 +44,7 @@ func TestResetOfMemstore(t *testing.T) {
 		must.Succeed(t, err)
 		lanes := must.Get(store.OutboxQueue().Lease(ctx, "relay", nil, time.Hour)).Lanes
 		waiting := must.Get(store.OutboxQueue().Next(ctx, lanes, 0, 1)).Rows
-		if entries != 1 || paused || len(lanes) != outbox.Lanes || len(waiting) > 0 {
+		if entries != 1 || paused || len(lanes) != outboxtable.Lanes || len(waiting) > 0 {
 			t.Errorf("%d entries, paused: %t, %d lanes, %d outgoing messages", entries, paused, len(lanes), len(waiting))
 		}
 	}
@@ -53,8 +55,8 @@ func TestResetOfMemstore(t *testing.T) {
 }
 
 func TestResetRefusesWhatIsNoStore(t *testing.T) {
-	for _, store := range []any{nil, new(sql.DB), struct{ yekbar.Store[*memstore.Tx] }{memstore.New()}} {
-		if err := reset(t.Context(), store, yekbar.Actor{}); err == nil || !strings.Contains(err.Error(), "Unwrap") {
+	for _, store := range []any{nil, new(sql.DB)} {
+		if err := reset(t.Context(), store, yekbar.Actor{}); err == nil || !strings.Contains(err.Error(), "is no store") {
 			t.Errorf("%T: %v", store, err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 	"github.com/yekbar-go/yekbar/yekbartest"
@@ -32,11 +33,11 @@ func count(_ context.Context, tx tx, _ *yekbar.Message) error {
 func lastWins(_ context.Context, tx tx, m *yekbar.Message) error { return tx.Put("tea", []byte(m.ID)) }
 
 // shop returns a fixture. newConsumer gets the store with faults, and the one without.
-func shop(newConsumer func(yekbar.Store[tx], *memstore.Store) (consumer, error)) fixture {
+func shop(newConsumer func(yekbar.Store[tx], *memtest.Store) (consumer, error)) fixture {
 	return fixture{
 		Messages: []*yekbar.Message{{ID: "o-1"}, {ID: "o-2"}},
 		New: func(testing.TB) yekbartest.Instance[tx] {
-			store := memstore.New()
+			store := memtest.New()
 			return yekbartest.Instance[tx]{
 				Store:    store,
 				Consumer: func(s yekbar.Store[tx]) (consumer, error) { return newConsumer(s, store) },
@@ -50,7 +51,7 @@ func shop(newConsumer func(yekbar.Store[tx], *memstore.Store) (consumer, error))
 }
 
 func handledBy(h yekbar.Handler[tx], c yekbar.Config) fixture {
-	return shop(func(s yekbar.Store[tx], _ *memstore.Store) (consumer, error) {
+	return shop(func(s yekbar.Store[tx], _ *memtest.Store) (consumer, error) {
 		return yekbar.NewConsumer("inventory", s, h, c)
 	})
 }
@@ -97,12 +98,12 @@ func TestWrongConsumersFail(t *testing.T) {
 		"clock or chance": {yekbartest.CommitFails, handledBy(func(_ context.Context, tx tx, _ *yekbar.Message) error {
 			return tx.Put("tea", []byte(rand.Text()))
 		}, yekbar.Config{})},
-		"through the pool": {yekbartest.CommitFails, shop(func(s yekbar.Store[tx], pool *memstore.Store) (consumer, error) {
+		"through the pool": {yekbartest.CommitFails, shop(func(s yekbar.Store[tx], pool *memtest.Store) (consumer, error) {
 			return yekbar.NewConsumer("inventory", s, func(ctx context.Context, _ tx, m *yekbar.Message) error {
 				return pool.InTx(ctx, func(ctx context.Context, other tx) error { return count(ctx, other, m) })
 			}, yekbar.Config{})
 		})},
-		"remembers a message": {yekbartest.DeliveredAgain, shop(func(s yekbar.Store[tx], _ *memstore.Store) (consumer, error) {
+		"remembers a message": {yekbartest.DeliveredAgain, shop(func(s yekbar.Store[tx], _ *memtest.Store) (consumer, error) {
 			var seen sync.Map
 			return yekbar.NewConsumer("inventory", s, func(ctx context.Context, tx tx, m *yekbar.Message) error {
 				if _, ok := seen.LoadOrStore(m.ID, true); ok {
@@ -111,7 +112,7 @@ func TestWrongConsumersFail(t *testing.T) {
 				return count(ctx, tx, m)
 			}, yekbar.Config{})
 		})},
-		"Add them up": {yekbartest.InOneBatch, shop(func(s yekbar.Store[tx], _ *memstore.Store) (consumer, error) {
+		"Add them up": {yekbartest.InOneBatch, shop(func(s yekbar.Store[tx], _ *memtest.Store) (consumer, error) {
 			return yekbar.NewBatchConsumer("inventory", s, func(ctx context.Context, tx tx, ms []*yekbar.Message) error {
 				return count(ctx, tx, ms[0])
 			}, yekbar.Config{})
@@ -174,7 +175,7 @@ func TestAFixtureThatProvesNothingIsRefused(t *testing.T) {
 		"the Instance needs": empty,
 		"its own ID":         twice,
 		"no message changed": handledBy(func(context.Context, tx, *yekbar.Message) error { return nil }, yekbar.Config{}),
-		"the store that it gets": shop(func(_ yekbar.Store[tx], plain *memstore.Store) (consumer, error) {
+		"the store that it gets": shop(func(_ yekbar.Store[tx], plain *memtest.Store) (consumer, error) {
 			return yekbar.NewConsumer("inventory", plain, count, yekbar.Config{})
 		}),
 	} {

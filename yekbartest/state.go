@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 // An Output is a planned effect, or a message in the outbox.
@@ -52,30 +52,25 @@ func oneLine(text string) string {
 // Outputs returns the planned effects of a store, and then the messages in its outbox, each
 // oldest first. Use it in tests of your own, such as that of an HTTP handler, while no
 // worker of effects and no relay runs.
-//
-// A store of your own shows them if it is a yekbar.OperatorStore, and if its queue is an
-// outbox.OperatorQueue.
 func Outputs[Tx any](ctx context.Context, store yekbar.Store[Tx]) (all []Output, err error) {
-	if operator := abilities.Of(store).Operator; operator != nil && store.Features().Effects {
-		for h, err := range operator.Held(ctx, yekbar.HeldFilter{State: yekbar.StateParked, Reason: yekbar.ReasonPlanned}) {
-			if err != nil {
-				return nil, fmt.Errorf("yekbartest: read the planned effects: %w", err)
-			}
-			all = append(all, Output{h.Consumer, h.Message})
-		}
-		slices.Reverse(all)
+	backend, err := storage.Of(store)
+	if err != nil {
+		return nil, fmt.Errorf("yekbartest: %w", err)
 	}
-	backend, ok := yekbar.Find[outbox.Backend](store)
-	if !ok || !store.Features().Outbox {
-		return all, nil
-	}
-	if queue, ok := backend.OutboxQueue().(outbox.OperatorQueue); ok {
-		for row, err := range queue.Rows(ctx, outbox.Filter{}) {
-			if err != nil {
-				return nil, fmt.Errorf("yekbartest: read the outbox: %w", err)
-			}
-			all = append(all, Output{Message: row.Message})
+
+	for h, err := range backend.Held(ctx, yekbar.HeldFilter{State: yekbar.StateParked, Reason: yekbar.ReasonPlanned}) {
+		if err != nil {
+			return nil, fmt.Errorf("yekbartest: read the planned effects: %w", err)
 		}
+		all = append(all, Output{h.Consumer, h.Message})
+	}
+	slices.Reverse(all)
+
+	for row, err := range backend.OutboxQueue().Rows(ctx, outboxtable.Filter{}) {
+		if err != nil {
+			return nil, fmt.Errorf("yekbartest: read the outbox: %w", err)
+		}
+		all = append(all, Output{Message: row.Message})
 	}
 	return all, nil
 }

@@ -9,14 +9,14 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/outbox"
-	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/yekbartest"
 )
 
 // sender returns a fixture whose handler plans an effect, or adds to the outbox.
 func sender(plans, ownTransaction bool, value func(*yekbar.Message) string) fixture {
-	return shop(func(s yekbar.Store[tx], pool *memstore.Store) (consumer, error) {
+	return shop(func(s yekbar.Store[tx], pool *memtest.Store) (consumer, error) {
 		box, boxErr := outbox.New(s, outbox.Config{})
 		charges, effectErr := effect.New("charge", s, effect.HTTP{}.Do, nil, effect.Config{})
 		c, err := yekbar.NewConsumer("inventory", s, func(ctx context.Context, given tx, m *yekbar.Message) error {

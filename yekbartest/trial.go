@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // A trial is one check on its own database.
@@ -21,6 +21,8 @@ type trial[Tx any] struct {
 	process *yekbar.Consumer[Tx]
 
 	described []*yekbar.Message // the samples, with the ordering keys that the consumer reads
+
+	backend storage.Backend // of Instance.Store
 }
 
 func newTrial[Tx any](t testing.TB, p *proof[Tx], c check[Tx]) (r *trial[Tx], err error) {
@@ -29,7 +31,10 @@ func newTrial[Tx any](t testing.TB, p *proof[Tx], c check[Tx]) (r *trial[Tx], er
 	if r.Store == nil || r.Consumer == nil {
 		return nil, errors.New("yekbartest: the Instance needs Store and Consumer")
 	}
-	if m := abilities.Of(r.Store).Migrator; m != nil {
+	if r.backend, err = storage.Of(r.Store); err != nil {
+		return nil, fmt.Errorf("yekbartest: Instance.Store: %w", err)
+	}
+	if m := storage.MigratorOf(r.backend); m != nil {
 		if err := m.Migrate(r.ctx); err != nil {
 			return nil, fmt.Errorf("yekbartest: create Yekbar's tables: %w", err)
 		}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -22,6 +23,7 @@ var settleChecks = []check{
 	{name: "Extend renews the lease", needs: needExtend, lease: true, run: extend},
 	{name: "Extend returns an error if Extendable is not declared", needs: needNoExtend, run: noExtend},
 	{name: "later acknowledgements take effect, unless AckInOrder is declared", lease: true, run: ackOutOfOrder},
+	{name: "acknowledging a later message does not settle one that is given back", lease: true, run: laterAcknowledged},
 	{name: "a delivery is settled once", lease: true, run: settledOnce},
 	{name: "of simultaneous calls that settle a delivery, one succeeds", run: settledConcurrently},
 	{name: "Ack with an ended context leaves the delivery unsettled", run: settleCancelled},
@@ -121,13 +123,7 @@ func noExtend(e *env) {
 // three are delivered again, otherwise only the first.
 func ackOutOfOrder(e *env) {
 	s := e.source()
-	key := "" // with one key, a broker with order by key might deliver one message at a time
-	if e.caps.AckInOrder {
-		key = "k" // acknowledgements are in order within a partition, so all must be in one
-	}
-	for i := range 3 {
-		e.publish(&yekbar.Message{ID: fmt.Sprintf("m-%d", i+1), OrderingKey: key})
-	}
+	e.publishInOneRow("m-1", "m-2", "m-3")
 	ds := e.take(s, 3, e.patience())
 	unsettled := e.decode(ds[0]).ID
 	e.ack(ds[1:]...)
@@ -143,6 +139,84 @@ func ackOutOfOrder(e *env) {
 		e.ack(d)
 	}
 	e.wantNone(e.sources[0], e.caps.Lease+500*time.Millisecond, "all messages are acknowledged")
+}
+
+// laterAcknowledged gives a message back, and acknowledges the one that was delivered after it.
+// An adapter that then commits its position past the first message loses that message.
+func laterAcknowledged(e *env) {
+	first := e.sources[0]
+
+	// The acknowledgement comes before Nack, and the same source gets the message again.
+	e.publishInOneRow("m-1", "m-2")
+	ds := e.takeOnly(first, "m-1", "m-2")
+	givenBack := e.decode(ds[0]).ID
+	e.ack(ds[1])
+	e.must(ds[0].Nack(e.ctx, 0), "Nack after the Ack of a later message")
+	e.ack(e.takeOnly(first, givenBack)...)
+
+	// Now the acknowledgement comes after Nack. A source may repeat a message from its own memory.
+	// So only another source shows that the broker still has it.
+	e.publishInOneRow("m-3", "m-4")
+	ds = e.takeOnly(first, "m-3", "m-4")
+	givenBack = e.decode(ds[0]).ID
+	e.must(ds[0].Nack(e.ctx, 0), "Nack")
+
+	// With AckInOrder, Nack may have given the later message back too.
+	err := ds[1].Ack(e.ctx)
+	if !e.caps.AckInOrder || !errors.Is(err, broker.ErrLost) {
+		e.must(err, "Ack after the Nack of an earlier message")
+	}
+	e.must(first.Close(e.ctx), "Source.Close")
+
+	second := e.source()
+	e.ack(e.takeOnly(second, givenBack)...)
+	e.must(second.Close(e.ctx), "Source.Close")
+	e.wantAllAcknowledged()
+}
+
+// publishInOneRow publishes messages that one source can hold at the same time. With AckInOrder,
+// their acknowledgements depend on each other.
+func (e *env) publishInOneRow(ids ...string) {
+	key := "" // with one key, a broker with order by key might deliver one message at a time
+	if e.caps.AckInOrder {
+		key = "k" // acknowledgements are in order within a partition, so all must be in one
+	}
+	for _, id := range ids {
+		e.publish(&yekbar.Message{ID: id, OrderingKey: key})
+	}
+}
+
+// takeOnly receives the messages with these IDs, and returns them in the order of their arrival.
+// All other messages must have been acknowledged. If the adapter's capabilities allow such a
+// message to come again, takeOnly acknowledges it again.
+func (e *env) takeOnly(s broker.Source, ids ...string) []broker.Delivery {
+	ctx, cancel := context.WithTimeout(e.ctx, e.afterLease())
+	defer cancel()
+
+	mayRepeat := e.caps.AckInOrder || !e.caps.ConfirmsAck
+	missing := slices.Clone(ids)
+	var taken []broker.Delivery
+	for len(missing) > 0 {
+		ds, err := receive(ctx, s, len(missing))
+		if err != nil {
+			e.fail("the unacknowledged messages %q were not delivered within %v; Receive returned error %w", missing, e.afterLease(), err)
+		}
+		e.leased = time.Now()
+
+		for _, d := range ds {
+			id := e.decode(d).ID
+			switch i := slices.Index(missing, id); {
+			case i >= 0:
+				missing = slices.Delete(missing, i, i+1)
+				taken = append(taken, d)
+			case mayRepeat:
+				e.ack(d)
+			default:
+				e.fail("message %q came again, want only the unacknowledged messages %q", id, missing)
+			}
+		}
+	}
+	return taken
 }
 
 func settledOnce(e *env) {

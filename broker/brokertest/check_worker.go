@@ -13,13 +13,13 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
 // workerChecks run a worker with the adapter and a database in memory.
 var workerChecks = []check{
-	{name: "acknowledging later messages does not settle an earlier one that fails", lease: true, run: laterAcknowledged},
 	{name: "messages that always fail become dead, and the others are applied", lease: true, run: alwaysFailing},
 	{name: "a message without an ID, or that can't be decoded, becomes dead unchanged", lease: true, run: unusableHeld},
 	{name: "a message stays unchanged when it is given back, held and replayed", lease: true, run: unchangedWhenHeld},
@@ -28,56 +28,6 @@ var workerChecks = []check{
 }
 
 var errHandler = errors.New("brokertest: the handler fails")
-
-// laterAcknowledged lets a message fail, so that it goes back to the broker, while later
-// messages are applied and acknowledged. Then the message must be delivered again.
-func laterAcknowledged(e *env) {
-	ids := e.publishKeyed(3)
-	db := newDatabase()
-	var fails atomic.Bool
-	fails.Store(true)
-	var started atomic.Pointer[runningWorker]
-	h := func(ctx context.Context, tx *memstore.Tx, m *yekbar.Message) error {
-		if m.ID != "m-1" || !fails.Load() {
-			return apply(tx, m)
-		}
-		// If the broker delivers the others meanwhile, wait until they are
-		// acknowledged.
-		pause := time.NewTimer(min(e.patience()/10, 1500*time.Millisecond))
-		defer pause.Stop()
-		tick := time.NewTicker(5 * time.Millisecond)
-		defer tick.Stop()
-		for {
-			if w := started.Load(); w != nil && w.worker.Stats().Acked >= 2 {
-				return errHandler
-			}
-			select {
-			case <-tick.C:
-			case <-pause.C:
-				return errHandler
-			case <-ctx.Done():
-				return ctx.Err()
-			}
-		}
-	}
-	first := e.startWorker(e.sources[0], claimsOnly{db}, h, nil)
-	started.Store(first)
-	first.until("m-1 fails and is delivered again, and the two others are acknowledged", func(s worker.Stats) bool {
-		// With AckInOrder, the others may come again with m-1, and are then acknowledged again.
-		othersAcked := s.Acked == 2 || (s.Acked > 2 && e.caps.AckInOrder)
-		return othersAcked && len(first.received.of("m-1")) >= 2
-	})
-	first.end()
-	fails.Store(false)
-	second := e.startWorker(e.source(), claimsOnly{db}, h, nil)
-	second.until("m-1 is applied and acknowledged", func(s worker.Stats) bool { return db.effects("m-1") == 1 && s.Acked > 0 })
-	second.end()
-	e.wantAppliedOnce(db, ids...)
-	if again := append(second.received.of("m-2"), second.received.of("m-3")...); e.caps.ConfirmsAck && !e.caps.AckInOrder && len(again) > 0 {
-		e.fail("message %q was delivered again although it was acknowledged", again[0].id)
-	}
-	e.wantAllAcknowledged()
-}
 
 // alwaysFailing has messages that always fail at the beginning, in the middle and
 // at the end of the subscription. The worker is stopped halfway, and another one
@@ -195,7 +145,7 @@ func unchangedWhenHeld(e *env) {
 	}, nil)
 	w.until("the message is dead and acknowledged", func(s worker.Stats) bool { return s.SetAside == 1 && s.Acked == 1 })
 	held := db.held(e)[0]
-	e.must(db.Replay(e.ctx, consumer, held.MessageID, nil, yekbar.Actor{Name: "suite", Reason: "again"}), "Replay")
+	e.must(db.Replay(e.ctx, consumer, held.MessageID, storage.AnyVersion, nil, yekbar.Actor{Name: "suite", Reason: "again"}), "Replay")
 	w.until("the replayed message is applied", func(worker.Stats) bool { return db.effects("m-1") == 1 })
 	w.end()
 	mu.Lock()
@@ -279,10 +229,10 @@ type outdatedKeys struct {
 	release chan struct{}
 }
 
-func (d outdatedKeys) HeldKeys(ctx context.Context, consumer string) ([]string, error) {
+func (d outdatedKeys) HeldKeys(ctx context.Context, consumer string, filter storage.KeyFilter) ([]string, error) {
 	select {
 	case <-d.release:
-		return d.database.HeldKeys(ctx, consumer)
+		return d.database.HeldKeys(ctx, consumer, filter)
 	default:
 		return nil, nil
 	}

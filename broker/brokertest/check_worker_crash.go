@@ -9,6 +9,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -35,7 +37,7 @@ const (
 // crashLoop publishes 100 messages. A worker dies when it handles one for which crashes
 // returns true. After 25 deaths a good release runs.
 func crashLoop(e *env, crashes func(id string) bool) {
-	ids, store := e.publishKeyed(100), memstore.New()
+	ids, store := e.publishKeyed(100), memtest.New()
 	source := e.sources[0]
 	for n := range deaths {
 		l := &life{Source: source, db: &database{Store: store}}
@@ -94,7 +96,7 @@ func defaults(c *worker.Config) {
 // Config.StartTimeout. That is right while only one worker lives.
 type hasty struct{ *database }
 
-func (d hasty) Start(ctx context.Context, consumer, id string, _ time.Duration) (yekbar.Attempts, error) {
+func (d hasty) Start(ctx context.Context, consumer, id string, _ time.Duration) (storage.Attempts, error) {
 	return d.database.Start(ctx, consumer, id, 0)
 }
 

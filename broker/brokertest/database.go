@@ -8,18 +8,20 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 // A database is a store in memory that can be made unreachable.
 type database struct {
-	*memstore.Store
+	*memtest.Store
 	down     atomic.Bool           // every method returns ErrUnavailable
 	holdFail atomic.Pointer[error] // what Hold and ParkAll return; nil: they hold the message
 	holds    atomic.Int64          // calls of Hold and ParkAll
 }
 
-func newDatabase() *database { return &database{Store: memstore.New()} }
+func newDatabase() *database { return &database{Store: memtest.New()} }
 
 // reach returns an error while the database is unreachable.
 func (d *database) reach() error {
@@ -45,11 +47,11 @@ func (d *database) beginHolding() error {
 	return d.reach()
 }
 
-func (d *database) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
+func (d *database) Hold(ctx context.Context, h *yekbar.HeldMessage, version yekbar.Version) (bool, error) {
 	if err := d.beginHolding(); err != nil {
 		return false, err
 	}
-	return d.Store.Hold(ctx, h)
+	return d.Store.Hold(ctx, h, version)
 }
 
 func (d *database) ParkAll(ctx context.Context, messages []*yekbar.HeldMessage, wait time.Duration) ([]yekbar.Claimed, error) {
@@ -73,16 +75,16 @@ func (d *database) TakeDue(ctx context.Context, consumer string, limit int, leas
 	return d.Store.TakeDue(ctx, consumer, limit, lease)
 }
 
-func (d *database) AddFailure(ctx context.Context, consumer, id, failure string) (yekbar.Attempts, error) {
+func (d *database) AddFailure(ctx context.Context, consumer, id, failure string) (storage.Attempts, error) {
 	if err := d.reach(); err != nil {
-		return yekbar.Attempts{}, err
+		return storage.Attempts{}, err
 	}
 	return d.Store.AddFailure(ctx, consumer, id, failure)
 }
 
-func (d *database) Start(ctx context.Context, consumer, id string, within time.Duration) (yekbar.Attempts, error) {
+func (d *database) Start(ctx context.Context, consumer, id string, within time.Duration) (storage.Attempts, error) {
 	if err := d.reach(); err != nil {
-		return yekbar.Attempts{}, err
+		return storage.Attempts{}, err
 	}
 	return d.Store.Start(ctx, consumer, id, within)
 }
@@ -100,12 +102,6 @@ func (d *database) ClearAttempts(ctx context.Context, consumer, id string) error
 	}
 	return d.Store.ClearAttempts(ctx, consumer, id)
 }
-
-// claimsOnly is a store without optional features. It can't hold messages, so a
-// worker gives failed ones back to the broker.
-type claimsOnly struct{ yekbar.Store[*memstore.Tx] }
-
-func (claimsOnly) Unwrap() any { return nil }
 
 // apply is the effect of a message.
 func apply(tx *memstore.Tx, m *yekbar.Message) error {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
@@ -217,6 +218,8 @@ var sourceTwins = []twin{
 			return ds, err
 		}}
 	}},
+	{name: "acknowledges all earlier messages as well", check: "acknowledging a later message does not settle one that is given back", source: ackingOthers(func(all []broker.Delivery, i int) []broker.Delivery { return all[:i] })},
+	{name: "commits past a message that was given back", check: "acknowledging a later message does not settle one that is given back", source: committingPastNacks},
 }
 
 // greedy returns a source that fetches 100 messages, whatever the limit of Receive is.
@@ -245,4 +248,25 @@ func closed() <-chan struct{} {
 	c := make(chan struct{})
 	close(c)
 	return c
+}
+
+// committingPastNacks returns a wrong source that keeps a message for a moment after Nack. An
+// acknowledgement during that time covers the message too.
+func committingPastNacks() *wrongSource {
+	var givenBack atomic.Pointer[broker.Delivery]
+	return deliveries(func(d broker.Delivery) *wrongDelivery {
+		return &wrongDelivery{
+			nack: func(ctx context.Context, delay time.Duration) error {
+				givenBack.Store(&d)
+				time.AfterFunc(10*time.Millisecond, func() { _ = d.Nack(ctx, delay) })
+				return nil
+			},
+			ack: func(ctx context.Context) error {
+				if earlier := givenBack.Swap(nil); earlier != nil {
+					_ = (*earlier).Ack(ctx)
+				}
+				return d.Ack(ctx)
+			},
+		}
+	})()
 }

@@ -13,7 +13,6 @@ import (
 
 // workerTwins have mistakes that show when a worker runs.
 var workerTwins = []twin{
-	{name: "acknowledges all earlier messages as well", check: "acknowledging later messages does not settle an earlier one that fails", source: ackingOthers(func(all []broker.Delivery, i int) []broker.Delivery { return all[:i] })},
 	{name: "acknowledges the next message as well", check: "messages that always fail become dead, and the others are applied", source: ackingOthers(func(all []broker.Delivery, i int) []broker.Delivery {
 		return all[i+1 : min(i+2, len(all))]
 	})},

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/records/losses"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 )
@@ -13,7 +14,7 @@ import (
 func TestCommandsUseTheRememberedSettings(t *testing.T) {
 	s := newShop(t)
 	stored := func() settings.Settings {
-		all, _, err := s.store.ReadSettings(t.Context())
+		all, _, err := whole.Backend(s.store).ReadSettings(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -21,7 +22,7 @@ func TestCommandsUseTheRememberedSettings(t *testing.T) {
 	}
 	confirm := []string{"consumers", "confirm", "inventory", "--reason", "moved"}
 	for _, c := range []settings.Config{{Scope: settings.NoScope, Retention: 24 * time.Hour}, {Scope: settings.TopicScope, Retention: 48 * time.Hour}} {
-		if err := s.store.ChangeSettings(t.Context(), "inventory", func(s *settings.Settings, now time.Time) { s.Start("inventory", c, false, now) }); err != nil {
+		if err := whole.Backend(s.store).ChangeSettings(t.Context(), "inventory", func(s *settings.Settings, now time.Time) { s.Start("inventory", c, false, now) }); err != nil {
 			t.Fatal(err)
 		}
 		for text, args := range map[string][]string{
@@ -59,7 +60,7 @@ func TestCommandsUseTheRememberedSettings(t *testing.T) {
 func TestALossShowsUntilItIsConfirmed(t *testing.T) {
 	s := newShop(t)
 	lost := losses.Records{{Consumer: "inventory", Loss: broker.Loss{Partition: "orders/3", From: "10", To: "60"}}}
-	if _, err := losses.Add(t.Context(), s.store, lost); err != nil {
+	if _, err := losses.Add(t.Context(), whole.Backend(s.store), lost); err != nil {
 		t.Fatal(err)
 	}
 	const offsets, command = "orders/3, at the offsets 10 to 59", "consumers confirm inventory --loss --reason TEXT"
@@ -82,7 +83,7 @@ func TestALossShowsUntilItIsConfirmed(t *testing.T) {
 
 func TestARemovedConsumerIsNotMissed(t *testing.T) {
 	s := newShop(t)
-	if _, err := s.store.Watermark(t.Context(), "mailing", time.Hour); err != nil {
+	if _, err := whole.Backend(s.store).Watermark(t.Context(), "mailing", time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	s.exec("UPDATE yekbar_consumers SET watermark_called_at = '2021-01-01T00:00:00.000Z'")

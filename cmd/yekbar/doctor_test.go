@@ -6,8 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func TestSkippedChecksAreListedApartInJSON(t *testing.T) {
@@ -27,7 +28,7 @@ func doctorOfWebhook(redelivery string, more ...string) []string {
 func TestDoctorUsesTheStoredRetention(t *testing.T) {
 	s := newShop(t)
 	keep := func(d time.Duration) {
-		if err := settings.Change(t.Context(), s.store, "billing", func(s *settings.Settings, _ time.Time) { s.Retention = d }); err != nil {
+		if err := whole.Backend(s.store).ChangeSettings(t.Context(), "billing", func(s *settings.Settings, _ time.Time) { s.Retention = d }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -42,7 +43,7 @@ func TestDoctorUsesTheStoredRetention(t *testing.T) {
 
 func TestDoctorWarnsBeforeAPauseOutlastsTheBrokersMessages(t *testing.T) {
 	s := newShop(t)
-	if err := s.store.Register(t.Context(), yekbar.Registration{Consumer: "billing"}); err != nil {
+	if err := whole.Backend(s.store).Register(t.Context(), storage.Registration{Consumer: "billing"}); err != nil {
 		t.Fatal(err)
 	}
 	s.want(0, "paused", "pause", "billing", "--reason", "repair")

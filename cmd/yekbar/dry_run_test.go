@@ -7,6 +7,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func TestADryRunSaysWhatTheRealRunDoes(t *testing.T) {
@@ -18,8 +20,8 @@ func TestADryRunSaysWhatTheRealRunDoes(t *testing.T) {
 	must.Succeed(t, s.store.Forget(ctx, "inventory", "forgotten", ada))
 	must.Succeed(t, s.store.Forget(ctx, "inventory", "applied-since", ada))
 	s.apply("applied-since")
-	must.Succeed(t, s.store.Restore(ctx, "inventory", "restored", ada))
-	must.Succeed(t, s.store.Register(ctx, yekbar.Registration{Consumer: "stock", FormerNames: []string{"inventory"}}))
+	must.Succeed(t, whole.Backend(s.store).Restore(ctx, "inventory", "restored", ada))
+	must.Succeed(t, whole.Backend(s.store).Register(ctx, storage.Registration{Consumer: "stock", FormerNames: []string{"inventory"}}))
 	s.add(mail("sent", "orders", ""), mail("waits", "orders", ""))
 	s.exec("UPDATE yekbar_outbox_messages SET state = 'sent', sent_at = added_at WHERE position = 1")
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -86,7 +87,7 @@ func (s *cardShop) work(want string) {
 	ended := make(chan error, 1)
 	go func() { ended <- w.Run(ctx) }()
 	for {
-		c, err := s.store.CountHeld(ctx, "charge-card")
+		c, err := whole.Backend(s.store).CountHeld(ctx, "charge-card")
 		if err != nil {
 			s.t.Error(fmt.Errorf("the effects are not held as %s: %w; %w", want, err, w.Health()))
 			break

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 )
 
 func TestASilencedEntityIsFoundAndReset(t *testing.T) {
@@ -47,7 +48,7 @@ func TestASilencedEntityIsFoundAndReset(t *testing.T) {
 
 	s.hold("late", yekbar.StateDead, yekbar.ReasonAttempts, `{"id": "b", "v": 7}`, "")
 	s.want(0, "batch: all", "dead", "replay", "inventory", "--all", "--batch", "all", "--reason", "r")
-	due, err := s.store.TakeDue(t.Context(), "inventory", 10, time.Minute)
+	due, err := whole.Backend(s.store).TakeDue(t.Context(), "inventory", 10, time.Minute)
 	if err != nil {
 		t.Fatal(err)
 	}

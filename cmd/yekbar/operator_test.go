@@ -13,6 +13,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
@@ -43,7 +45,7 @@ func newShop(t *testing.T) *shop {
 	if err := s.store.Migrate(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.store.Register(ctx, yekbar.Registration{Consumer: "inventory", Subscription: "nats ORDERS/inventory"}); err != nil {
+	if err := whole.Backend(s.store).Register(ctx, storage.Registration{Consumer: "inventory", Subscription: "nats ORDERS/inventory"}); err != nil {
 		t.Fatal(err)
 	}
 	s.hold("/shop 536365", yekbar.StateDead, yekbar.ReasonPermanent, `{"invoice":"536365"}`, "sku-1")
@@ -60,10 +62,10 @@ func (s *shop) hold(id string, state yekbar.State, reason, payload, key string) 
 		m.Source, m.ID = source, rest
 	}
 	m.Header.Add("Tenant", "eu\x1b[2J")
-	held, err := s.store.Hold(s.t.Context(), &yekbar.HeldMessage{
+	held, err := whole.Backend(s.store).Hold(s.t.Context(), &yekbar.HeldMessage{
 		Consumer: "inventory", MessageID: id, State: state, Reason: reason, Message: m, Fingerprint: m.Fingerprint(),
 		Attempts: 2, Errors: []string{"first", "no article \x1b[31m85123A"}, Delay: time.Hour,
-	})
+	}, storage.AnyVersion)
 	if err != nil || !held {
 		s.t.Fatal(held, err)
 	}

@@ -19,7 +19,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/records/destinations"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -41,10 +43,10 @@ func mail(id, topic, key string) *yekbar.Message {
 }
 
 // rows are the outbox's, by message ID.
-func (s *shop) rows() map[string]*outbox.Row {
+func (s *shop) rows() map[string]*outboxtable.Row {
 	s.t.Helper()
-	rows := map[string]*outbox.Row{}
-	for r, err := range s.store.OutboxQueue().(outbox.OperatorQueue).Rows(s.t.Context(), outbox.Filter{}) {
+	rows := map[string]*outboxtable.Row{}
+	for r, err := range whole.Backend(s.store).OutboxQueue().Rows(s.t.Context(), outboxtable.Filter{}) {
 		if err != nil {
 			s.t.Fatal(err)
 		}
@@ -56,15 +58,15 @@ func (s *shop) rows() map[string]*outbox.Row {
 // give makes messages dead, as a relay that gives up.
 func (s *shop) give(ids ...string) {
 	s.t.Helper()
-	q, rows := s.store.OutboxQueue(), s.rows()
+	q, rows := whole.Backend(s.store).OutboxQueue(), s.rows()
 	leases, err := q.Lease(s.t.Context(), "test", nil, time.Minute)
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	for _, id := range ids {
 		r := rows[id]
-		r.Lane = leases.Lanes[outbox.LaneOf(&r.Message)]
-		lost, err := q.Settle(s.t.Context(), []outbox.Settled{{Row: r, Dead: true, Hold: r.Message.OrderingKey != "", Err: "too large\x1b[31m"}}, false)
+		r.Lane = leases.Lanes[outboxtable.LaneOf(&r.Message)]
+		lost, err := q.Settle(s.t.Context(), []outboxtable.Settled{{Row: r, Dead: true, Hold: r.Message.OrderingKey != "", Err: "too large\x1b[31m"}}, false)
 		if err != nil || lost != 0 {
 			s.t.Fatal(lost, err)
 		}
@@ -74,7 +76,7 @@ func (s *shop) give(ids ...string) {
 	}
 }
 
-func at(r *outbox.Row) string { return strconv.FormatInt(r.Position, 10) }
+func at(r *outboxtable.Row) string { return strconv.FormatInt(r.Position, 10) }
 
 func TestOutboxReadCommands(t *testing.T) {
 	s := newShop(t)
@@ -163,7 +165,7 @@ func TestOutboxChangeCommands(t *testing.T) {
 		t.Errorf("%d messages are left", len(after))
 	}
 	for id, r := range after {
-		if r.State != outbox.Waiting || r.Attempts != 0 {
+		if r.State != outboxtable.Waiting || r.Attempts != 0 {
 			t.Errorf("%s: %s, %d attempts", id, r.State, r.Attempts)
 		}
 	}
@@ -223,7 +225,7 @@ func TestRelaySends(t *testing.T) {
 	deadline := time.Now().Add(30 * time.Second)
 	done := func() bool {
 		rows := s.rows()
-		return len(rows) == 2 && rows["bad"] != nil && rows["bad"].State == outbox.Dead && rows["bad"].Attempts == 3 && rows["c"].State == outbox.Dead
+		return len(rows) == 2 && rows["bad"] != nil && rows["bad"].State == outboxtable.Dead && rows["bad"].Attempts == 3 && rows["c"].State == outboxtable.Dead
 	}
 	for !done() {
 		if time.Now().After(deadline) {
@@ -303,12 +305,12 @@ func TestOutboxCountsFailedMessagesAsRetrying(t *testing.T) {
 	s := newShop(t)
 	s.add(mail("refused", "orders", ""))
 
-	queue := s.store.OutboxQueue()
+	queue := whole.Backend(s.store).OutboxQueue()
 	leases, err := queue.Lease(t.Context(), "relay", nil, time.Minute)
 	must.Succeed(t, err)
 	row := s.rows()["refused"]
-	row.Lane = leases.Lanes[outbox.LaneOf(&row.Message)]
-	_, err = queue.Settle(t.Context(), []outbox.Settled{{Row: row, Next: time.Hour, Err: "no such topic"}}, false)
+	row.Lane = leases.Lanes[outboxtable.LaneOf(&row.Message)]
+	_, err = queue.Settle(t.Context(), []outboxtable.Settled{{Row: row, Next: time.Hour, Err: "no such topic"}}, false)
 	must.Succeed(t, err)
 
 	s.want(0, "retrying      1\nscheduled     0", "outbox", "stats")
@@ -321,11 +323,11 @@ func TestOutboxConfirmsAMove(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	first := destinations.Relay{Program: "shop", Routes: []destinations.Route{{To: destinations.Hash([]string{"old"})}}}
-	if _, err := destinations.Admit(t.Context(), s.store, nil, first); err != nil {
+	if _, err := destinations.Admit(t.Context(), whole.Backend(s.store), first); err != nil {
 		t.Fatal(err)
 	}
 	isAdmitted := func() bool {
-		d, err := destinations.Admit(t.Context(), s.store, nil, first)
+		d, err := destinations.Admit(t.Context(), whole.Backend(s.store), first)
 		return err == nil && d.Verdict == destinations.Admitted
 	}
 

@@ -13,7 +13,9 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -24,10 +26,10 @@ func recoverWith(flags string) []string {
 // newRestoredShop returns a shop with one waiting call.
 func newRestoredShop(t *testing.T) *shop {
 	s := newShop(t)
-	if err := s.store.Register(t.Context(), yekbar.Registration{Consumer: "charge", Subscription: effect.Subscription}); err != nil {
+	if err := whole.Backend(s.store).Register(t.Context(), storage.Registration{Consumer: "charge", Subscription: effect.Subscription}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.store.Hold(t.Context(), &yekbar.HeldMessage{Consumer: "charge", MessageID: "1", State: yekbar.StateParked, Reason: yekbar.ReasonPlanned}); err != nil {
+	if _, err := whole.Backend(s.store).Hold(t.Context(), &yekbar.HeldMessage{Consumer: "charge", MessageID: "1", State: yekbar.StateParked, Reason: yekbar.ReasonPlanned}, storage.AnyVersion); err != nil {
 		t.Fatal(err)
 	}
 	return s
@@ -36,7 +38,7 @@ func newRestoredShop(t *testing.T) *shop {
 func TestRecoverFromEachVersionOfTheTables(t *testing.T) {
 	for _, version := range []int{3, 4, 6, 9, schema.Version - 1} {
 		s := newRestoredShop(t)
-		if err := s.store.MigrateTo(t.Context(), version); err != nil {
+		if err := whole.SQLOf(s.store).MigrateTo(t.Context(), version); err != nil {
 			t.Fatal(err)
 		}
 		s.want(4, "use yekbar recover instead", "status")
@@ -63,7 +65,7 @@ func TestRecoverFromEachVersionOfTheTables(t *testing.T) {
 func TestRecoverPausesBeforeAWorkerCanStart(t *testing.T) {
 	for _, version := range []int{3, 6, schema.Version - 1} {
 		s := newRestoredShop(t)
-		must.Succeed(t, s.store.MigrateTo(t.Context(), version))
+		must.Succeed(t, whole.SQLOf(s.store).MigrateTo(t.Context(), version))
 		s.exec(fmt.Sprintf(`CREATE TRIGGER worker_starts AFTER UPDATE ON yekbar_schema_version
 			WHEN NEW.version = %d AND EXISTS (SELECT 1 FROM yekbar_consumers WHERE consumer_name = 'charge' AND paused = 0)
 			BEGIN SELECT RAISE(ABORT, 'a worker could make a call now'); END`, schema.Version))
@@ -102,7 +104,7 @@ func TestRecoverRefusesWrongFlags(t *testing.T) {
 func TestNothingRestoredEndsTheAlarm(t *testing.T) {
 	s := newRestoredShop(t)
 	must.Succeed(t, s.store.SetPaused(t.Context(), "charge", true, settings.Alarm()))
-	must.Succeed(t, s.store.ChangeSettings(t.Context(), "inventory", func(c *settings.Settings, now time.Time) {
+	must.Succeed(t, whole.Backend(s.store).ChangeSettings(t.Context(), "inventory", func(c *settings.Settings, now time.Time) {
 		c.LostAt = now
 		c.Gap = settings.Gap{From: map[string]string{"ORDERS": "4"}, To: map[string]string{"ORDERS": "5"}}
 	}))
@@ -110,7 +112,7 @@ func TestNothingRestoredEndsTheAlarm(t *testing.T) {
 	s.want(0, "ORDERS from position 4 until before 5 would be accepted", recoverWith("--nothing-restored --dry-run")...)
 
 	o := s.object(0, recoverWith("--nothing-restored")...)
-	if got := fmt.Sprintln(o["cleared"], o["resumed"], must.Get(s.store.Positions(t.Context(), "inventory"))); got != "[inventory] [charge] map[ORDERS:5]\n" {
+	if got := fmt.Sprintln(o["cleared"], o["resumed"], must.Get(whole.Backend(s.store).Positions(t.Context(), "inventory"))); got != "[inventory] [charge] map[ORDERS:5]\n" {
 		t.Errorf("got %s", got)
 	}
 	s.want(0, "nothing-restored", "audit")
@@ -120,7 +122,7 @@ func TestNothingRestoredEndsTheAlarm(t *testing.T) {
 // A worker may handle a message between a TRUNCATE and its alarm.
 func TestNothingRestoredRefillsTablesWithData(t *testing.T) {
 	s := newRestoredShop(t)
-	db, _, _ := s.store.Database()
+	db, _, _ := whole.SQLOf(s.store).Database()
 	for _, table := range []string{"schema_version", "installation"} {
 		must.Get(db.ExecContext(t.Context(), "DELETE FROM yekbar_"+table))
 		s.want(0, "put back the rows", recoverWith("--nothing-restored")...)
@@ -164,7 +166,7 @@ func TestPauseAllIsVisible(t *testing.T) {
 	s.want(0, "relays are paused", "pause", "--all", "--reason", "copy")
 	s.want(0, "yekbar resume --all", "status")
 	s.want(0, "yekbar resume --all", "doctor", "--json")
-	if got, err := s.store.OutboxQueue().Lease(t.Context(), "relay", nil, time.Hour); err != nil || len(got.Lanes) > 0 {
+	if got, err := whole.Backend(s.store).OutboxQueue().Lease(t.Context(), "relay", nil, time.Hour); err != nil || len(got.Lanes) > 0 {
 		t.Errorf("a relay gets %d lanes: %v", len(got.Lanes), err)
 	}
 	s.want(0, "has ended", "resume", "--all", "--reason", "copy")

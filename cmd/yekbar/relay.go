@@ -93,7 +93,7 @@ func (c *relayCommand) Run(p *program) (err error) {
 	}
 	check := func(ctx context.Context, s *session) error {
 		if c.Wait {
-			_ = late.AwaitDatabase(ctx, log, s.store) // checkTables explains a refusal
+			_ = late.AwaitDatabase(ctx, log, s.backend) // checkTables explains a refusal
 		}
 		return checkTables(ctx, s)
 	}
@@ -158,7 +158,7 @@ func (c *relayCommand) config(log *slog.Logger) outbox.RelayConfig {
 // ones of services that run no worker.
 func (c *relayCommand) backend(ctx context.Context, s *session) (backend outbox.Backend, closeBackend func(), err error) {
 	if s.database.Dialect != sqlstore.PostgreSQL {
-		db, _, _ := s.store.Database()
+		db, _, _ := s.backend.Database()
 		return sqlstore.New(db, s.database.Dialect, sqlstore.Config{Prefix: c.Prefix, Links: true}), func() {}, nil
 	}
 	pool, err := s.database.Pool(ctx, database.Pooled)

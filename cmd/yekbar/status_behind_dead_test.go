@@ -6,16 +6,17 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func TestStatusCountsTheMessagesBehindDeadLetters(t *testing.T) {
 	s := newShop(t)
 	hold := func(id, key, reason string) {
-		must.Get(s.store.Hold(t.Context(), &yekbar.HeldMessage{
+		must.Get(whole.Backend(s.store).Hold(t.Context(), &yekbar.HeldMessage{
 			Consumer: "inventory", MessageID: id, Message: yekbar.Message{ID: id, OrderingKey: key},
 			State: storage.StateOf(reason), Reason: reason, Ordered: true,
-		}))
+		}, storage.AnyVersion))
 	}
 
 	// The shop's dead letter of sku-1 holds nothing, and a message in front of one doesn't wait for it.

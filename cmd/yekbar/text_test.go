@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // controls has characters that clear a terminal, colour it, and reverse its text.
@@ -95,9 +97,9 @@ func TestACausesCommandsSelectWhatWasCounted(t *testing.T) {
 		"a-1": `no article "A1"`, "a-2": `no article "B2"`, "a-3": `no article 3`,
 		"b-1": "no article may be shipped to embargoed country", "b-2": `no article "A1" in this shop`, "b-3": `take: no article "B2"`,
 	} {
-		_, err := s.store.Hold(t.Context(), &yekbar.HeldMessage{
+		_, err := whole.Backend(s.store).Hold(t.Context(), &yekbar.HeldMessage{
 			Consumer: "inventory", MessageID: id, State: yekbar.StateDead, Reason: yekbar.ReasonPermanent, Errors: []string{text}, Message: yekbar.Message{ID: id},
-		})
+		}, storage.AnyVersion)
 		if err != nil {
 			t.Fatal(err)
 		}

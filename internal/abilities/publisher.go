@@ -31,7 +31,7 @@ type Watchful interface {
 	NewWarnings(ctx context.Context) []yekbar.Warning
 }
 
-// OfPublisher is [Of] for a publisher.
+// OfPublisher returns the abilities of a publisher.
 func OfPublisher(p broker.Publisher) (s PublisherSet) {
 	// An inner publisher can't speak for a wrapper's Publish. That may refuse one message, and
 	// pass on the next of its key.

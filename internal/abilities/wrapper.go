@@ -10,10 +10,9 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 )
 
-// A store declares its Features, and a wrapper passes them on. That shows what the wrapper hides.
-// Sources and publishers declare nothing of the kind. So this file looks at the fields of a
-// wrapper, which also works with the adapters of others. It reads only types, and calls no method
-// but Unwrap.
+// Sources and publishers don't declare their abilities. So to find out what a wrapper hides, this
+// file looks at its fields, which also works with the adapters of others. It reads only types, and
+// calls no method but Unwrap.
 
 // deepest limits the search among wrappers, whose fields may form a cycle.
 const deepest = 10

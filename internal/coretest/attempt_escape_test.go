@@ -170,24 +170,6 @@ func TestAStatementThatCommitsTurnsTheClaimToDead(t *testing.T) {
 	}
 }
 
-// claimsOnly hides all other abilities of its store.
-type claimsOnly struct{ yekbar.Store[*fakeTx] }
-
-func (claimsOnly) Unwrap() any { return nil }
-
-func TestAnEscapeOverAStoreThatHoldsNothing(t *testing.T) {
-	f := newEscapingStore(0, nil)
-	c, err := yekbar.NewConsumer("inventory", claimsOnly{f}, add, yekbar.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := range 3 {
-		if got := describe(one(c.Process(t.Context(), message("1")))...); got[0] != "escaped" {
-			t.Errorf("delivery %d: %q", i, got)
-		}
-	}
-}
-
 // If a store finds out later that the handler of one message left its
 // transaction, only that message's claim becomes dead.
 func TestAnEscapeThatIsFoundLate(t *testing.T) {

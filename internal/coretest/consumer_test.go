@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -102,7 +103,7 @@ func (slowCheck) Check(ctx context.Context) error {
 func TestLook(t *testing.T) {
 	begun, end := make(chan struct{}), make(chan struct{})
 	calls := 0
-	c, err := yekbar.NewConsumer("inventory", memstore.New(), func(context.Context, *memstore.Tx, *yekbar.Message) error {
+	c, err := yekbar.NewConsumer("inventory", memtest.New(), func(context.Context, *memstore.Tx, *yekbar.Message) error {
 		calls++
 		close(begun)
 		<-end

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
@@ -37,7 +38,7 @@ func TestUsersSeeNoInnerHeader(t *testing.T) {
 		}
 		return nil
 	}
-	c := must.Get(yekbar.NewConsumer("c", memstore.New(), handler, yekbar.Config{
+	c := must.Get(yekbar.NewConsumer("c", memtest.New(), handler, yekbar.Config{
 		Type: yekbar.FromJSON("0"), OrderingKey: yekbar.FromJSON("1"), Observer: &s,
 		CheckTenant: func(_ context.Context, m *yekbar.Message) error { s.see(m); return nil },
 		ID:          func(m *yekbar.Message) (string, string, error) { s.see(m); return yekbar.IDFromHeader("ID")(m) },

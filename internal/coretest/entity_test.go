@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -33,7 +35,7 @@ func TestAVersionIsReadOrItsMessageIsDead(t *testing.T) {
 		`{"c": null, "v": 1}`:                                  `with the field "c.id"`,
 		`secret`:                                               "is not JSON",
 	} {
-		s := memstore.New()
+		s := memtest.New()
 		c, err := yekbar.NewConsumer("c", s, doesNothing, yekbar.Config{Entity: yekbar.EntityFromJSON("c.id", "v")})
 		if err != nil {
 			t.Fatal(err)
@@ -50,7 +52,7 @@ func TestAVersionIsReadOrItsMessageIsDead(t *testing.T) {
 }
 
 func TestABatchHandlerGetsNoOutdatedMessage(t *testing.T) {
-	s := memstore.New()
+	s := memtest.New()
 	before, err := yekbar.NewConsumer("c", s, doesNothing, yekbar.Config{})
 	if err == nil {
 		_, err = before.Process(t.Context(), &yekbar.Message{ID: "before"})
@@ -98,14 +100,12 @@ func TestABatchHandlerGetsNoOutdatedMessage(t *testing.T) {
 }
 
 func TestAGuardThatCannotWorkIsRefused(t *testing.T) {
-	type store = yekbar.Store[*memstore.Tx]
 	c := yekbar.Config{Entity: yekbar.EntityFromJSON("id", "v")}
-	_, withoutVersions := yekbar.NewConsumer("c", struct{ store }{memstore.New()}, doesNothing, c)
-	_, withStatements := yekbar.NewStatementConsumer[*memstore.Tx]("c", struct {
-		*memstore.Store
-		yekbar.StatementStore
-	}{Store: memstore.New()}, func(context.Context, *yekbar.Message) ([]yekbar.Statement, error) { return nil, nil }, c)
-	if !errors.Is(withoutVersions, yekbar.ErrUnsupported) || !errors.Is(withStatements, yekbar.ErrUnsupported) {
-		t.Errorf("got the errors %v and %v, want ErrUnsupported", withoutVersions, withStatements)
+	_, err := yekbar.NewStatementConsumer[*memstore.Tx]("c", struct {
+		*memtest.Store
+		storage.StatementStore
+	}{Store: memtest.New()}, func(context.Context, *yekbar.Message) ([]yekbar.Statement, error) { return nil, nil }, c)
+	if !errors.Is(err, yekbar.ErrUnsupported) {
+		t.Errorf("got the error %v, want ErrUnsupported", err)
 	}
 }

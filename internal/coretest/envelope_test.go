@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
@@ -94,19 +95,19 @@ func TestAKnownIDWithAnotherTypeOrOrigin(t *testing.T) {
 		"a computed type, resent":    {upperCase, upperCase, kind("placed"), resent, "duplicate"},
 		"only the transport differs": {kindHeader, kindHeader, eventOfOrder("v1", "kind", "placed"), eventOfOrder("v2", "kind", "placed"), "duplicate"},
 	} {
-		for way, second := range map[string]func(*yekbar.Consumer[*memstore.Tx], *memstore.Store) string{
-			"Process": func(consumer *yekbar.Consumer[*memstore.Tx], _ *memstore.Store) string {
+		for way, second := range map[string]func(*yekbar.Consumer[*memstore.Tx], *memtest.Store) string{
+			"Process": func(consumer *yekbar.Consumer[*memstore.Tx], _ *memtest.Store) string {
 				return verdict(consumer.Process(t.Context(), c.second))
 			},
-			"ProcessBatch": func(consumer *yekbar.Consumer[*memstore.Tx], _ *memstore.Store) string {
+			"ProcessBatch": func(consumer *yekbar.Consumer[*memstore.Tx], _ *memtest.Store) string {
 				r := consumer.ProcessBatch(t.Context(), []*yekbar.Message{withPayload("other", ""), c.second})[1]
 				return verdict(r.Result, r.Err)
 			},
-			"ClaimTx": func(consumer *yekbar.Consumer[*memstore.Tx], store *memstore.Store) string {
+			"ClaimTx": func(consumer *yekbar.Consumer[*memstore.Tx], store *memtest.Store) string {
 				return verdict(consumer.ClaimTx(t.Context(), must.Get(store.Begin(t.Context())), c.second))
 			},
 		} {
-			store := memstore.New()
+			store := memtest.New()
 			must.Get(must.Get(yekbar.NewConsumer("c", store, doesNothing, c.before)).Process(t.Context(), c.first))
 			if got := second(must.Get(yekbar.NewConsumer("c", store, doesNothing, c.after)), store); got != c.want {
 				t.Errorf("%s, %s: got %q, want %q", name, way, got, c.want)
@@ -134,7 +135,7 @@ func TestAnIgnoredTypeMakesNoConflict(t *testing.T) {
 		"by the handler":   {ID: byOrder},
 	} {
 		var handled []string
-		c := must.Get(yekbar.NewConsumer("c", memstore.New(), func(_ context.Context, _ *memstore.Tx, m *yekbar.Message) error {
+		c := must.Get(yekbar.NewConsumer("c", memtest.New(), func(_ context.Context, _ *memstore.Tx, m *yekbar.Message) error {
 			if isCreated(m) {
 				return yekbar.ErrIgnored
 			}

@@ -6,21 +6,15 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
-
-// unusedStore is for tests that never call the store.
-type unusedStore struct{}
-
-func (unusedStore) Attempt(context.Context, []yekbar.Claim, func(context.Context, struct{}, []int) error) ([]yekbar.Claimed, error) {
-	panic("not for use")
-}
-func (unusedStore) Bind(struct{}) (yekbar.Session, error) { panic("not for use") }
-func (unusedStore) Features() yekbar.Features             { return yekbar.Features{} }
 
 // A fakeStore fails where a test wants it to. Its transactions are lists of
 // functions that are called at COMMIT. (memstore and the real databases have
 // their own tests.)
 type fakeStore struct {
+	storage.Backend // nil, so a method panics unless this file has it
+
 	mu      sync.Mutex
 	rows    map[string]yekbar.Claimed
 	effects map[string]int
@@ -112,11 +106,22 @@ func (f *fakeStore) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(
 	return answer, nil
 }
 
-func (f *fakeStore) Bind(tx *fakeTx) (yekbar.Session, error) { return fakeSession{tx}, nil }
+func (f *fakeStore) Bind(tx *fakeTx) (yekbar.Session, error) { return fakeSession{tx: tx}, nil }
 
-func (f *fakeStore) Features() yekbar.Features { return yekbar.Features{Batch: true, Holding: true} }
+func (*fakeStore) InTx(context.Context, func(context.Context, *fakeTx) error) error {
+	panic("not for use")
+}
+
+func (*fakeStore) Unwrap() any { return nil }
 
 func (f *fakeStore) Validate() error { return f.validate }
+
+func (*fakeStore) PoolGuarded() error { return nil }
+
+// Claim finds nothing. So each duplicate needs a call of Attempt, where a test can make it fail.
+func (*fakeStore) Claim(context.Context, string, string) (yekbar.Claimed, error) {
+	return yekbar.Claimed{}, yekbar.ErrNoClaim
+}
 
 func (f *fakeStore) Check(context.Context) error {
 	f.mu.Lock()
@@ -128,7 +133,7 @@ func (f *fakeStore) Check(context.Context) error {
 	return f.check(f.checks)
 }
 
-func (f *fakeStore) Hold(_ context.Context, h *yekbar.HeldMessage) (bool, error) {
+func (f *fakeStore) Hold(_ context.Context, h *yekbar.HeldMessage, _ yekbar.Version) (bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.atHold != nil {
@@ -143,13 +148,15 @@ func (f *fakeStore) Hold(_ context.Context, h *yekbar.HeldMessage) (bool, error)
 	return true, nil
 }
 
-func (*fakeStore) TakeDue(context.Context, string, int, time.Duration) ([]*yekbar.HeldMessage, error) {
-	panic("not for use")
+type fakeSession struct {
+	storage.Session // nil, so a method panics unless this file has it
+
+	tx *fakeTx
 }
 
-func (*fakeStore) HeldKeys(context.Context, string) ([]string, error) { panic("not for use") }
-
-type fakeSession struct{ tx *fakeTx }
+func (fakeSession) WatchUse() (used func() bool) {
+	return func() bool { return true }
+}
 
 func (s fakeSession) Claim(_ context.Context, c yekbar.Claim) (yekbar.Claimed, error) {
 	s.tx.of.mu.Lock()

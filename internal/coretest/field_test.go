@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
@@ -22,7 +23,7 @@ func withPayload(id, payload string) *yekbar.Message {
 }
 
 func consumerWith(c yekbar.Config) *yekbar.Consumer[*memstore.Tx] {
-	return must.Get(yekbar.NewConsumer("c", memstore.New(), doesNothing, c))
+	return must.Get(yekbar.NewConsumer("c", memtest.New(), doesNothing, c))
 }
 
 // In each payload, the path leads to the 7. The 5 is another value.
@@ -164,8 +165,8 @@ func TestEachKindOfHandlerGetsTheFields(t *testing.T) {
 		Ignore: func(m *yekbar.Message) bool { return len(m.Payload) == 0 },
 	}
 	for _, c := range []*yekbar.Consumer[*memstore.Tx]{
-		must.Get(yekbar.NewConsumer("c", memstore.New(), one, config)),
-		must.Get(yekbar.NewBatchConsumer("c", memstore.New(), many, config)),
+		must.Get(yekbar.NewConsumer("c", memtest.New(), one, config)),
+		must.Get(yekbar.NewBatchConsumer("c", memtest.New(), many, config)),
 	} {
 		got = nil
 		ms := []*yekbar.Message{
@@ -205,7 +206,7 @@ func TestAFieldThatFailsIsNotRetried(t *testing.T) {
 
 func TestAMissingKeyIsWarnedOfOnlyIfItsMessageIsApplied(t *testing.T) {
 	handler := yekbar.ByType(map[string]yekbar.Handler[*memstore.Tx]{"price": doesNothing, "": yekbar.Ignore[*memstore.Tx]})
-	c := must.Get(yekbar.NewConsumer("c", memstore.New(), handler, yekbar.Config{
+	c := must.Get(yekbar.NewConsumer("c", memtest.New(), handler, yekbar.Config{
 		Type: yekbar.FromJSON("type"), OrderingKey: yekbar.FromJSON("sku"), Logger: slog.New(slog.DiscardHandler),
 	}))
 	for want, payload := range []string{`{"type": "ping"}`, `{"type": "price", "SKU": "tea"}`} {

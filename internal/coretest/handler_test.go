@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -122,7 +123,7 @@ func TestIgnoredTypesAndTies(t *testing.T) {
 	} {
 		for _, size := range []int{1, 9} {
 			var log strings.Builder
-			store, dead := memstore.New(), 0
+			store, dead := memtest.New(), 0
 			consumer, err := yekbar.NewConsumer("c", store, c.h, yekbar.Config{Entity: c.entity, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 			if err != nil {
 				t.Fatal(err)
@@ -148,7 +149,7 @@ func TestIgnoredTypesAndTies(t *testing.T) {
 
 func TestAMessageThatIsIgnoredOnlyOnceRaisesItsVersion(t *testing.T) {
 	answer := yekbar.ErrIgnored
-	c, err := yekbar.NewConsumer("c", memstore.New(), func(context.Context, *memstore.Tx, *yekbar.Message) error {
+	c, err := yekbar.NewConsumer("c", memtest.New(), func(context.Context, *memstore.Tx, *yekbar.Message) error {
 		defer func() { answer = nil }()
 		return answer
 	}, yekbar.Config{Entity: yekbar.EntityFromJSON("id", "v")})
@@ -168,7 +169,7 @@ func TestABatchHandlerGetsOneVersionOfAnEntity(t *testing.T) {
 		{"/a/7 bad/a/8 /a/9 /a/10", "k", "/a/7 ;"},
 		{"other/a/7 /b/1", "", "/b/1 ;"},
 	} {
-		store, ms := memstore.New(), events(c.events)
+		store, ms := memtest.New(), events(c.events)
 		consumer, err := yekbar.NewBatchConsumer("c", store, func(_ context.Context, tx *memstore.Tx, ms []*yekbar.Message) error {
 			calls, _ := tx.Get("calls")
 			for _, m := range ms {

@@ -1,7 +1,6 @@
 package coretest
 
 import (
-	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -9,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
 
 func TestIdentity(t *testing.T) {
@@ -84,8 +84,7 @@ func TestSplitIdentity(t *testing.T) {
 
 // identify returns the identity that a consumer with a scope stores.
 func identify(scope, source, id string) (string, error) {
-	c, err := yekbar.NewConsumer("c", unusedStore{}, func(context.Context, struct{}, *yekbar.Message) error { return nil },
-		yekbar.Config{Scope: func(*yekbar.Message) string { return scope }})
+	c, err := yekbar.NewConsumer("c", newFakeStore(), add, yekbar.Config{Scope: func(*yekbar.Message) string { return scope }})
 	if err != nil {
 		return "", err
 	}
@@ -131,7 +130,7 @@ func FuzzIdentityIsInjective(f *testing.F) {
 		if len(one) > 512 {
 			t.Errorf("message_id of %d bytes", len(one))
 		}
-		if raw := yekbar.HeldID([]byte(id1)); raw == one || raw == two {
+		if raw := messageids.Held([]byte(id1)); raw == one || raw == two {
 			t.Errorf("an identity looks like the key of a message without one: %q", raw)
 		}
 	})

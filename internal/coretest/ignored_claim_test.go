@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
@@ -23,7 +24,7 @@ func logsIDs(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
 }
 
 func TestReplacingClaimsKeepsTheOrderOfABatch(t *testing.T) {
-	store := memstore.New()
+	store := memtest.New()
 	c := must.Get(yekbar.NewConsumer("c", store, logsIDs, yekbar.Config{Ignore: isCreated}))
 	var batch []*yekbar.Message
 	for _, id := range []string{"d", "c", "b", "a"} {
@@ -40,29 +41,12 @@ func TestReplacingClaimsKeepsTheOrderOfABatch(t *testing.T) {
 
 // A release may ignore the messages that another program has applied, and a later one may drop that rule.
 func TestAnIgnoredMessageItselfStaysADuplicate(t *testing.T) {
-	store, m := memstore.New(), withPayload("1", "created")
+	store, m := memtest.New(), withPayload("1", "created")
 	must.Get(must.Get(yekbar.NewConsumer("c", store, logsIDs, yekbar.Config{Ignore: isCreated})).Process(t.Context(), m))
 
 	r, err := must.Get(yekbar.NewConsumer("c", store, logsIDs, yekbar.Config{})).Process(t.Context(), m)
 	if r.Outcome != yekbar.Duplicate || r.Value != nil {
 		t.Errorf("got %+v and %v, want a duplicate without a value", r, err)
-	}
-}
-
-// An olderStore doesn't know Claim.Replaces.
-type olderStore struct{ *memstore.Store }
-
-func (s olderStore) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(context.Context, *memstore.Tx, []int) error) ([]yekbar.Claimed, error) {
-	claim := claims[0]
-	claim.Replaces = nil
-	return s.Store.Attempt(ctx, []yekbar.Claim{claim}, fn)
-}
-
-func TestAStoreThatReplacesNoClaimLosesNoMessage(t *testing.T) {
-	c := must.Get(yekbar.NewConsumer("c", olderStore{memstore.New()}, logsIDs, yekbar.Config{Ignore: isCreated, Fingerprint: yekbar.NoFingerprint}))
-	must.Get(c.Process(t.Context(), withPayload("1", "created")))
-	if _, err := c.Process(t.Context(), withPayload("1", "paid")); !errors.As(err, new(*yekbar.ConflictError)) {
-		t.Errorf("got %v, want a conflict", err)
 	}
 }
 
@@ -73,7 +57,7 @@ func TestABatchHandlerMayIgnoreATypeWithoutAnEntity(t *testing.T) {
 		}
 		return nil
 	}
-	c := must.Get(yekbar.NewBatchConsumer("c", memstore.New(), handler, yekbar.Config{Type: yekbar.FromJSON("0"), Entity: yekbar.EntityFromJSON("1", "2")}))
+	c := must.Get(yekbar.NewBatchConsumer("c", memtest.New(), handler, yekbar.Config{Type: yekbar.FromJSON("0"), Entity: yekbar.EntityFromJSON("1", "2")}))
 
 	rs := c.ProcessBatch(t.Context(), []*yekbar.Message{withPayload("1", `["ping"]`), withPayload("2", `["paid"]`), withPayload("3", `["paid", "a", 1]`)})
 	if !rs[0].Ignored || !yekbar.IsPermanent(rs[1].Err) || rs[2].Outcome != yekbar.Applied {

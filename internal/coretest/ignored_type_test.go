@@ -7,7 +7,9 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
@@ -51,7 +53,7 @@ func TestIgnoreGetsTheDocumentedType(t *testing.T) {
 			return m.Type == ""
 		}}
 
-		fate := fateOf(t, memstore.New(), writes, config, &yekbar.Message{ID: "m", Type: c.sentType, Payload: []byte(c.payload)})
+		fate := fateOf(t, memtest.New(), writes, config, &yekbar.Message{ID: "m", Type: c.sentType, Payload: []byte(c.payload)})
 		if fate != c.fate || len(got) != 1 || got[0] != c.gets {
 			t.Errorf("%q with the type %q is %s, and Ignore got %q; want %s, and only %q", c.payload, c.sentType, fate, got, c.fate, c.gets)
 		}
@@ -59,15 +61,22 @@ func TestIgnoreGetsTheDocumentedType(t *testing.T) {
 }
 
 // A blindStore has sessions that can't tell whether a handler has used its transaction.
-type blindStore struct{ *memstore.Store }
+type blindStore struct{ *memtest.Store }
 
 func (s blindStore) Bind(tx *memstore.Tx) (yekbar.Session, error) {
-	session, err := s.Store.Bind(tx)
-	return struct{ yekbar.Session }{session}, err
+	session, err := storage.Bind(s.Store, tx)
+	return blindSession{session}, err
+}
+
+type blindSession struct{ storage.Session }
+
+// WatchUse is always in doubt.
+func (blindSession) WatchUse() (used func() bool) {
+	return func() bool { return true }
 }
 
 func TestAMessageWithoutATypeReachesTheFallback(t *testing.T) {
-	store := memstore.New()
+	store := memtest.New()
 	box := must.Get(outbox.New(store, outbox.Config{}))
 	forwards := func(ctx context.Context, tx *memstore.Tx, m *yekbar.Message) error {
 		return box.Add(ctx, tx, &yekbar.Message{Topic: "others", Payload: m.Payload})
@@ -105,7 +114,7 @@ func TestAFallbackWithoutAChangeRaisesNoVersion(t *testing.T) {
 		"it writes":                {paidAnd(writes), "applied outdated"},
 		"a wrapper has the change": {writesFirst, "applied outdated"},
 	} {
-		store := memstore.New()
+		store := memtest.New()
 		var fates []string
 		for _, m := range events("viewed/a/9 paid/a/8") {
 			fates = append(fates, fateOf(t, store, c.handler, yekbar.Config{Entity: yekbar.EntityFromJSON("id", "v")}, m))
@@ -135,7 +144,7 @@ func TestAMisspelledTypeIsNotIgnored(t *testing.T) {
 	} {
 		config := yekbar.Config{Type: yekbar.FromJSON("type"), Ignore: c.ignore}
 		m := &yekbar.Message{ID: "m", Type: c.sentType, Payload: []byte(c.payload)}
-		if fate := fateOf(t, memstore.New(), c.handler, config, m); fate != c.fate {
+		if fate := fateOf(t, memtest.New(), c.handler, config, m); fate != c.fate {
 			t.Errorf("%s: the message is %s, want %s", name, fate, c.fate)
 		}
 	}

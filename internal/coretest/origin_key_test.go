@@ -6,8 +6,9 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func allHeaders(m *yekbar.Message) string {
@@ -31,7 +32,7 @@ func TestAClaimFromBeforeTheOriginHeaderIsFound(t *testing.T) {
 		"Scope":       {Scope: allHeaders},
 		"Fingerprint": {Fingerprint: func(m *yekbar.Message) []byte { return []byte("\x80" + allHeaders(m)[:16]) }},
 	} {
-		store := memstore.New()
+		store := memtest.New()
 		c := must.Get(yekbar.NewConsumer("c", store, logsIDs, config))
 		for _, id := range []string{"a", "b", "c", "d"} {
 			must.Get(c.Process(t.Context(), fromOrigin(id, "")))
@@ -45,7 +46,7 @@ func TestAClaimFromBeforeTheOriginHeaderIsFound(t *testing.T) {
 
 		parked := &yekbar.HeldMessage{Consumer: "c", State: yekbar.StateParked, Message: *fromOrigin("c", "eu")}
 		parked.MessageID = must.Get(c.Identify(&parked.Message)).MessageID
-		must.Get(store.Hold(t.Context(), parked))
+		must.Get(store.Hold(t.Context(), parked, storage.AnyVersion))
 		must.Get(c.ProcessHeld(t.Context(), parked))
 
 		inOwnTx := must.Get(c.ClaimTx(t.Context(), must.Get(store.Begin(t.Context())), fromOrigin("d", "eu")))
@@ -66,7 +67,7 @@ func TestOnlyAKeyOverAllHeadersHasASecondClaim(t *testing.T) {
 		"the header by its name": {yekbar.Config{Scope: func(m *yekbar.Message) string { return m.Header.Get(yekbar.OriginHeader) }}, "aa", 2},
 		"no header":              {yekbar.Config{ID: yekbar.FirstID(yekbar.IDFromTransport)}, "a", 1},
 	} {
-		store := memstore.New()
+		store := memtest.New()
 		c.config.IgnoreOrigins = true
 		consumer := must.Get(yekbar.NewConsumer("c", store, logsIDs, c.config))
 		for _, origin := range []string{"eu", "us", "eu"} {

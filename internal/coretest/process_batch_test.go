@@ -17,7 +17,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -94,7 +96,7 @@ func TestARepeatAndAConflictWithinABatch(t *testing.T) {
 // If a message fails before it has changed anything, the others of the batch
 // are not repeated.
 func TestABatchLivesOnWithoutAFailingMessage(t *testing.T) {
-	store := memstore.New()
+	store := memtest.New()
 	calls := map[string]int{}
 	c, err := yekbar.NewConsumer("batch", store, func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
 		calls[m.ID]++
@@ -189,7 +191,7 @@ func TestDeadlocksHalveTheBatch(t *testing.T) {
 // If two batches deadlock whenever they run at the same time, they run one
 // after the other and are not divided.
 func TestBatchesThatCollideTakeTurns(t *testing.T) {
-	store := &deadlockingStore{Store: memstore.New()}
+	store := &deadlockingStore{Store: memtest.New()}
 	c, err := yekbar.NewConsumer("batch", store, func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
 		return tx.Insert(m.ID, nil)
 	}, yekbar.Config{})
@@ -224,7 +226,7 @@ func TestBatchesThatCollideTakeTurns(t *testing.T) {
 // that runs alone. Other batches are still processed.
 func TestAStuckBatchDoesNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := &deadlockingStore{Store: memstore.New()}
+		store := &deadlockingStore{Store: memtest.New()}
 		release := make(chan struct{})
 		c, err := yekbar.NewConsumer("batch", store, func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
 			if strings.HasPrefix(m.ID, "stuck") {
@@ -262,7 +264,7 @@ func TestAStuckBatchDoesNotBlockOthers(t *testing.T) {
 // A deadlockingStore lets one transaction at a time run. All others end in a
 // deadlock.
 type deadlockingStore struct {
-	*memstore.Store
+	*memtest.Store
 	busy       sync.Mutex
 	collisions atomic.Int64
 	smallest   smallest
@@ -414,11 +416,11 @@ func TestBatchesWithTheSameMessagesAtTheSameMoment(t *testing.T) {
 }
 
 // storeWithoutUndo is a memstore whose sessions are no UndoSession.
-type storeWithoutUndo struct{ *memstore.Store }
+type storeWithoutUndo struct{ *memtest.Store }
 
 func (s storeWithoutUndo) Bind(tx *memstore.Tx) (yekbar.Session, error) {
-	in, err := s.Store.Bind(tx)
-	return struct{ yekbar.Session }{in}, err
+	session, err := storage.Bind(s.Store, tx)
+	return struct{ storage.Session }{session}, err
 }
 
 // note appends the message's ID to the log of its ordering key.
@@ -445,7 +447,7 @@ func TestProcessInOrder(t *testing.T) {
 }
 
 func inOrder(t *testing.T, kind string, canUndo bool, random *rand.Rand) {
-	memory := memstore.New()
+	memory := memtest.New()
 	var store yekbar.Store[*memstore.Tx] = memory
 	if !canUndo {
 		store = storeWithoutUndo{memory}

@@ -6,13 +6,16 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 // A heldCase has a consumer with ScopeTopic, and one message of it.
 type heldCase struct {
 	*testing.T
-	store        *memstore.Store
+	store        *memtest.Store
 	consumer     *yekbar.Consumer[*memstore.Tx]
 	m            yekbar.Message
 	idErr        error
@@ -22,7 +25,7 @@ type heldCase struct {
 var person = yekbar.Actor{Name: "ada", Reason: "repaired"}
 
 func newHeldCase(t *testing.T) *heldCase {
-	c := &heldCase{T: t, store: memstore.New(), m: yekbar.Message{ID: "17", Topic: "t", Payload: []byte("a")}}
+	c := &heldCase{T: t, store: memtest.New(), m: yekbar.Message{ID: "17", Topic: "t", Payload: []byte("a")}}
 	var err error
 	c.consumer, err = yekbar.NewConsumer("c", c.store, func(ctx context.Context, tx *memstore.Tx, m *yekbar.Message) error {
 		if c.claimsFormer {
@@ -46,12 +49,12 @@ func (c *heldCase) ok(_ any, err error) {
 
 func (c *heldCase) bury(under, reason string, fingerprint []byte) *yekbar.HeldMessage {
 	h := &yekbar.HeldMessage{Consumer: "c", MessageID: under, State: yekbar.StateDead, Reason: reason, Message: c.m, Fingerprint: fingerprint}
-	c.ok(c.store.Hold(c.Context(), h))
+	c.ok(c.store.Hold(c.Context(), h, storage.AnyVersion))
 	return h
 }
 
 func (c *heldCase) replay(h *yekbar.HeldMessage) (yekbar.Result, error) {
-	c.ok(nil, c.store.ReplayAnyway(c.Context(), "c", h.MessageID, nil, person))
+	c.ok(nil, c.store.ReplayAnyway(c.Context(), "c", h.MessageID, storage.AnyVersion, nil, person))
 	return c.consumer.ProcessHeld(c.Context(), h)
 }
 
@@ -65,7 +68,7 @@ func (c *heldCase) want(payloads string) {
 }
 
 func TestAHeldMessageWhoseIdentityHasChanged(t *testing.T) {
-	standIn := yekbar.HeldID(nil)
+	standIn := messageids.Held(nil)
 	newConflict := func(c *heldCase, under string) {
 		c.deliver()
 		c.m.Payload = []byte("b")
@@ -107,7 +110,7 @@ func TestAHeldMessageWhoseIdentityHasChanged(t *testing.T) {
 			c.want("a")
 		},
 		"its copy was discarded": func(c *heldCase) {
-			c.ok(nil, c.store.Discard(c.Context(), "c", c.bury("t|17", yekbar.ReasonAttempts, nil).MessageID, person))
+			c.ok(nil, c.store.Discard(c.Context(), "c", c.bury("t|17", yekbar.ReasonAttempts, nil).MessageID, storage.AnyVersion, person))
 			if _, err := c.replay(c.bury(standIn, yekbar.ReasonIdentity, nil)); !yekbar.IsPermanent(err) {
 				c.Errorf("got %v, want it dead again", err)
 			}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/mark"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -14,7 +15,7 @@ import (
 // A handler calls another consumer with a time limit of its own. The caller of the outer consumer
 // has not given up, so the failure counts, and concerns no other message of the batch.
 func TestAHandlerThatGivesUpOnAnotherConsumerHasFailed(t *testing.T) {
-	store := memstore.New()
+	store := memtest.New()
 	bill := func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error { return tx.Put(m.Topic, m.Payload) }
 	billing := must.Get(yekbar.NewConsumer("billing", store, bill, yekbar.Config{}))
 	inventory := must.Get(yekbar.NewBatchConsumer("inventory", store, func(ctx context.Context, _ *memstore.Tx, ms []*yekbar.Message) error {

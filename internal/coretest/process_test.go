@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -400,7 +401,7 @@ func TestResultsAreGivenBackToDuplicates(t *testing.T) {
 
 // A countingStore counts a consumer's attempts and reads of claims.
 type countingStore struct {
-	*memstore.Store
+	*memtest.Store
 	attempts, reads int
 	readErr         error // of the next reads
 }
@@ -421,7 +422,7 @@ func (s *countingStore) Claim(ctx context.Context, consumer, messageID string) (
 // If most messages are duplicates, a consumer reads the claim before it begins an
 // attempt. The results are the same.
 func TestClaimsAreReadFirstAmongDuplicates(t *testing.T) {
-	s := &countingStore{Store: memstore.New()}
+	s := &countingStore{Store: memtest.New()}
 	handled := 0
 	c, err := yekbar.NewResultConsumer("stock", s, func(context.Context, *memstore.Tx, *yekbar.Message) ([]byte, error) {
 		handled++

@@ -7,7 +7,9 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -31,7 +33,7 @@ var onlyHere = yekbar.Config{
 }
 
 // A claimOnlyStore runs no statement, and writes the claims.
-type claimOnlyStore struct{ *memstore.Store }
+type claimOnlyStore struct{ *memtest.Store }
 
 func (s claimOnlyStore) AttemptStatements(ctx context.Context, claims []yekbar.Claim, _ [][]yekbar.Statement) ([]yekbar.Claimed, error) {
 	return s.Attempt(ctx, claims, func(context.Context, *memstore.Tx, []int) error { return nil })
@@ -44,7 +46,7 @@ func TestNoHandlerGetsAForeignTenant(t *testing.T) {
 		}
 		return nil
 	}
-	s := claimOnlyStore{memstore.New()}
+	s := claimOnlyStore{memtest.New()}
 	for _, c := range []*yekbar.Consumer[*memstore.Tx]{
 		must.Get(yekbar.NewBatchConsumer("batch", s, handle, onlyHere)),
 		must.Get(yekbar.NewConsumer("each", s, func(ctx context.Context, tx *memstore.Tx, m *yekbar.Message) error {
@@ -71,7 +73,7 @@ func TestNoHandlerGetsAForeignTenant(t *testing.T) {
 				t.Errorf("ClaimTx returned %v, or the foreign message has a claim", own)
 			}
 			replayed := &yekbar.HeldMessage{Consumer: c.Name(), MessageID: foreign.ID, Message: *foreign, State: yekbar.StateParked}
-			must.Get(s.Hold(ctx, replayed))
+			must.Get(s.Hold(ctx, replayed, storage.AnyVersion))
 			if _, err := c.ProcessHeld(ctx, replayed); !errors.Is(err, errForeign) {
 				t.Errorf("ProcessHeld returned %v", err)
 			}

@@ -9,7 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-// MapTx keeps the optional interfaces of the store that it wraps.
+// MapTx keeps the backend of the store that it wraps.
 func TestMapTx(t *testing.T) {
 	type other struct{ tx *fakeTx }
 	f := newFakeStore()
@@ -28,16 +28,13 @@ func TestMapTx(t *testing.T) {
 		}
 	}
 	if f.checks != 1 {
-		t.Error("the wrapped store's Checker was not found")
+		t.Error("the wrapped store was not checked")
 	}
-	if _, ok := yekbar.Find[yekbar.HoldingStore](c); !ok {
-		t.Error("the wrapped store's HoldingStore was not found through the consumer")
+	if backend, err := storage.Of(c); backend != f {
+		t.Errorf("the wrapped store's backend was not found through the consumer: %v", err)
 	}
 	if _, ok := yekbar.Find[storage.Migrator](c); ok {
 		t.Error("found a Migrator that is not there")
-	}
-	if s.Features() != f.Features() {
-		t.Error("features are lost")
 	}
 	refuse := errors.New("no connection for the ORM")
 	bad := yekbar.MapTx(f, func(context.Context, *fakeTx) (*other, error) { return nil, refuse },

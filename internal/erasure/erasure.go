@@ -17,9 +17,6 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
 
-// A Store has an Eraser.
-type Store interface{ Eraser() Eraser }
-
 // An Eraser finds and removes content. A consumer's name includes its former names.
 type Eraser interface {
 	// Search calls take for the traces that q matches: those of one table oldest first, and held
@@ -32,7 +29,7 @@ type Eraser interface {
 	// Erase removes a trace in one transaction, and writes audit.Erase to the audit log.
 	//
 	// InConsumer it waits for a running attempt, and removes all that the consumer has of the
-	// message. A result becomes yekbar.ErasedResult. The claim stays, and a missing one is
+	// message. A result becomes messageids.Erased. The claim stays, and a missing one is
 	// written as dead.
 	//
 	// If the message is pending by now, force discards it. Otherwise the error is ErrPending.

@@ -114,5 +114,5 @@ func (t Trace) Names() (all []Name) {
 // claimKey returns the MessageID, or for a conflict the one that it has used again.
 func (t Trace) claimKey() string { return cmp.Or(t.Original, t.MessageID) }
 
-// isStandIn reports whether a MessageID comes from yekbar.HeldID.
+// isStandIn reports whether a MessageID comes from messageids.Held.
 func isStandIn(key string) bool { return strings.HasPrefix(key, messageids.HashPrefix+"raw:") }

@@ -10,7 +10,7 @@ import (
 
 func TestAQueryMatchesItsMessageAndNoOther(t *testing.T) {
 	long := strings.Repeat("x", 600)
-	conflict := Trace{MessageID: yekbar.HeldID(nil)}
+	conflict := Trace{MessageID: messageids.Held(nil)}
 	conflict.SetHeldAs(yekbar.ReasonConflict, []string{(&yekbar.ConflictError{Consumer: "c", MessageID: `eu|"42"`}).Error()})
 	for _, c := range []struct {
 		trace   Trace

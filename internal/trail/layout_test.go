@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
 
 // sortedKeys is a Reader whose consumers all have the same keys. It counts what is read.
@@ -112,7 +113,7 @@ func TestLayouts(t *testing.T) {
 			keys:      slices.Concat(numbered("/a %d", 50), numbered("/b %d", 50), numbered("/c %d", 50)),
 			consumers: 100, maxJumps: 400, complete: true, has: Prefix{"", "/c"},
 		},
-		"a conflict is no long identity": {keys: []string{"x", yekbar.HeldID(nil)}, consumers: 1, maxJumps: 1, complete: true},
+		"a conflict is no long identity": {keys: []string{"x", messageids.Held(nil)}, consumers: 1, maxJumps: 1, complete: true},
 		"a long identity": {
 			keys:      []string{"x", Prefix{}.Key(fmt.Sprintf("%600d", 1))},
 			consumers: 1, maxJumps: 1, complete: true, hashed: true,

@@ -6,18 +6,18 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/service/alarms"
-	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 func TestEachAlarmBeginsAndEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, store, now := t.Context(), memstore.New(), time.Now()
+		ctx, store, now := t.Context(), memtest.New(), time.Now()
 		ada := yekbar.Actor{Name: "ada", Reason: "a test"}
 		want := func(s alarms.State) {
 			t.Helper()
@@ -48,8 +48,8 @@ func TestEachAlarmBeginsAndEnds(t *testing.T) {
 	})
 }
 
-func TestAStoreThatKeepsNothingHasNoAlarms(t *testing.T) {
-	if got, err := alarms.Read(t.Context(), struct{}{}); got != (alarms.State{}) || err != nil {
-		t.Errorf("got %+v, %v", got, err)
+func TestReadRefusesWhatIsNoStore(t *testing.T) {
+	if got, err := alarms.Read(t.Context(), struct{}{}); got != (alarms.State{}) || err == nil {
+		t.Errorf("got %+v, %v; want an error", got, err)
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // An attemptCount counts the attempts of a message that didn't succeed.
@@ -21,13 +21,13 @@ type attemptCount struct {
 // keptErrors is how many errors of a message are kept: the last ones.
 const keptErrors = 10
 
-func (c attemptCount) attempts() yekbar.Attempts {
-	return yekbar.Attempts{Failed: c.failed, Crashed: c.crashed, Errors: slices.Clone(c.errors)}
+func (c attemptCount) attempts() storage.Attempts {
+	return storage.Attempts{Failed: c.failed, Crashed: c.crashed, Errors: slices.Clone(c.errors)}
 }
 
-// AddFailure implements yekbar.AttemptStore.
-func (s *Store) AddFailure(ctx context.Context, consumer, messageID, failure string) (yekbar.Attempts, error) {
-	return s.changeAttempts(ctx, claimKey{consumer, messageID}, func(c *attemptCount, _ time.Time) yekbar.Attempts {
+// AddFailure implements storage.Backend.
+func (s *backend) AddFailure(ctx context.Context, consumer, messageID, failure string) (storage.Attempts, error) {
+	return s.changeAttempts(ctx, claimKey{consumer, messageID}, func(c *attemptCount, _ time.Time) storage.Attempts {
 		c.failed++
 		c.errors = append(c.errors, failure)
 		c.errors = slices.Clone(c.errors[max(0, len(c.errors)-keptErrors):])
@@ -37,16 +37,16 @@ func (s *Store) AddFailure(ctx context.Context, consumer, messageID, failure str
 }
 
 // CountFailures is for Yekbar's workers. It returns how many failures AddFailure has recorded.
-func (s *Store) CountFailures(ctx context.Context, consumer, messageID string) (int, error) {
-	a, err := s.changeAttempts(ctx, claimKey{consumer, messageID}, func(c *attemptCount, _ time.Time) yekbar.Attempts {
+func (s *backend) CountFailures(ctx context.Context, consumer, messageID string) (int, error) {
+	a, err := s.changeAttempts(ctx, claimKey{consumer, messageID}, func(c *attemptCount, _ time.Time) storage.Attempts {
 		return c.attempts()
 	})
 	return a.Failed, err
 }
 
-// Start implements yekbar.AttemptStore.
-func (s *Store) Start(ctx context.Context, consumer, messageID string, within time.Duration) (yekbar.Attempts, error) {
-	return s.changeAttempts(ctx, claimKey{consumer, messageID}, func(c *attemptCount, now time.Time) yekbar.Attempts {
+// Start implements storage.Backend.
+func (s *backend) Start(ctx context.Context, consumer, messageID string, within time.Duration) (storage.Attempts, error) {
+	return s.changeAttempts(ctx, claimKey{consumer, messageID}, func(c *attemptCount, now time.Time) storage.Attempts {
 		if c.startUntil.After(now) {
 			a := c.attempts()
 			a.Running = true
@@ -60,44 +60,41 @@ func (s *Store) Start(ctx context.Context, consumer, messageID string, within ti
 	})
 }
 
-// ClearStart implements yekbar.AttemptStore.
-func (s *Store) ClearStart(ctx context.Context, consumer, messageID string) error {
-	_, err := s.changeAttempts(ctx, claimKey{consumer, messageID}, func(c *attemptCount, _ time.Time) yekbar.Attempts {
+// ClearStart implements storage.Backend.
+func (s *backend) ClearStart(ctx context.Context, consumer, messageID string) error {
+	_, err := s.changeAttempts(ctx, claimKey{consumer, messageID}, func(c *attemptCount, _ time.Time) storage.Attempts {
 		c.startUntil = time.Time{}
-		return yekbar.Attempts{}
+		return storage.Attempts{}
 	})
 	return err
 }
 
-// ClearAttempts implements yekbar.AttemptStore.
-func (s *Store) ClearAttempts(ctx context.Context, consumer, messageID string) error {
-	_, err := s.changeAttempts(ctx, claimKey{consumer, messageID}, func(c *attemptCount, _ time.Time) yekbar.Attempts {
+// ClearAttempts implements storage.Backend.
+func (s *backend) ClearAttempts(ctx context.Context, consumer, messageID string) error {
+	_, err := s.changeAttempts(ctx, claimKey{consumer, messageID}, func(c *attemptCount, _ time.Time) storage.Attempts {
 		*c = attemptCount{}
-		return yekbar.Attempts{}
+		return storage.Attempts{}
 	})
 	return err
 }
 
-// ClearAttempts implements storage.AttemptSession.
-func (s session) ClearAttempts(_ context.Context, in yekbar.AttemptStore, consumer, messageID string) (cleared bool, err error) {
+// ClearAttempts implements storage.Session.
+func (s session) ClearAttempts(_ context.Context, consumer, messageID string) error {
 	t := s.t
-	if in != yekbar.AttemptStore(t.s) {
-		return false, nil
-	}
 	t.s.mu.Lock()
 	defer t.s.mu.Unlock()
 	if err := t.usable(); err != nil {
-		return false, err
+		return err
 	}
 	t.cleared = append(t.cleared, claimKey{consumer, messageID})
-	return true, nil
+	return nil
 }
 
 // changeAttempts changes the attemptCount of a message. If nothing is counted
 // afterwards, it keeps none.
-func (s *Store) changeAttempts(ctx context.Context, k claimKey, change func(c *attemptCount, now time.Time) yekbar.Attempts) (yekbar.Attempts, error) {
+func (s *backend) changeAttempts(ctx context.Context, k claimKey, change func(c *attemptCount, now time.Time) storage.Attempts) (storage.Attempts, error) {
 	if err := ctx.Err(); err != nil {
-		return yekbar.Attempts{}, fmt.Errorf("memstore: count the attempts of message %q of consumer %q: %w", k.messageID, k.consumer, err)
+		return storage.Attempts{}, fmt.Errorf("memstore: count the attempts of message %q of consumer %q: %w", k.messageID, k.consumer, err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

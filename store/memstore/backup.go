@@ -7,25 +7,25 @@ import (
 
 // Backup returns a new store with all that is committed now. Use it in place of s to test
 // a database that was restored to this moment.
-func (s *Store) Backup() *Store {
+func (s *backend) Backup() *Store {
 	b := NewWith(s.config)
-	s.copyTo(b)
+	s.copyTo(b.backend)
 	return b
 }
 
 // GoBackTo restores a Backup in place, also under running workers. No transaction may be open.
-func (s *Store) GoBackTo(backup *Store) {
-	backup = backup.Backup() // nobody else waits for this one's lock
+func (s *backend) GoBackTo(backup *Store) {
+	backup = backup.backend.Backup() // nobody else waits for this one's lock
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	clear(s.attempts)
 	clear(s.positions)
 	clear(s.outbox.rows)
 	clear(s.outbox.keys)
-	backup.copyTo(s)
+	backup.backend.copyTo(s)
 }
 
-func (s *Store) copyTo(b *Store) {
+func (s *backend) copyTo(b *backend) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// The values of these maps are replaced, never changed, so both stores can share them.

@@ -6,21 +6,22 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // Delays and leases depend only on the store's clock. Later moves it, and so
 // does the clock of a synctest bubble.
 func TestClock(t *testing.T) {
-	for name, later := range map[string]func(*memstore.Store, time.Duration){
-		"Later":    func(s *memstore.Store, d time.Duration) { s.Later(d) },
-		"synctest": func(_ *memstore.Store, d time.Duration) { time.Sleep(d) }, //nolint:forbidigo // the bubble's clock
+	for name, later := range map[string]func(*memtest.Store, time.Duration){
+		"Later":    func(s *memtest.Store, d time.Duration) { s.Later(d) },
+		"synctest": func(_ *memtest.Store, d time.Duration) { time.Sleep(d) }, //nolint:forbidigo // the bubble's clock
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := memstore.New()
+				s := memtest.New()
 				h := &yekbar.HeldMessage{Consumer: "c", MessageID: "m", State: yekbar.StateParked, Reason: yekbar.ReasonDelayed, Delay: time.Minute}
-				if ok, err := s.Hold(t.Context(), h); err != nil || !ok {
+				if ok, err := s.Hold(t.Context(), h, storage.AnyVersion); err != nil || !ok {
 					t.Fatal(ok, err)
 				}
 				due := func(want int) {

@@ -9,12 +9,13 @@ import (
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
 	"github.com/yekbar-go/yekbar/internal/records/refuse"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-// Discard implements yekbar.OperatorStore. The audit log keeps a copy of the
+// Discard implements storage.Backend. The audit log keeps a copy of the
 // message for Restore.
-func (s *Store) Discard(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
-	return s.act(ctx, yekbar.AuditEntry{Action: audit.Discard, Consumer: consumer, MessageID: messageID, By: by}, func(k claimKey, e *yekbar.AuditEntry) error {
+func (s *backend) Discard(ctx context.Context, consumer, messageID string, version yekbar.Version, by yekbar.Actor) error {
+	return s.act(ctx, yekbar.AuditEntry{Action: audit.Discard, Consumer: consumer, MessageID: messageID, By: by}, version, func(k claimKey, e *yekbar.AuditEntry) error {
 		h, ok := s.held[k]
 		if !ok {
 			return yekbar.ErrNotHeld
@@ -28,10 +29,10 @@ func (s *Store) Discard(ctx context.Context, consumer, messageID string, by yekb
 	})
 }
 
-// Forget implements yekbar.OperatorStore. If the message is held, the audit log
+// Forget implements storage.Backend. If the message is held, the audit log
 // keeps a copy of it for Restore.
-func (s *Store) Forget(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
-	return s.act(ctx, yekbar.AuditEntry{Action: audit.Forget, Consumer: consumer, MessageID: messageID, By: by}, func(k claimKey, e *yekbar.AuditEntry) error {
+func (s *backend) Forget(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
+	return s.act(ctx, yekbar.AuditEntry{Action: audit.Forget, Consumer: consumer, MessageID: messageID, By: by}, storage.AnyVersion, func(k claimKey, e *yekbar.AuditEntry) error {
 		if _, ok := s.claims[k]; !ok {
 			return yekbar.ErrNoClaim
 		}
@@ -48,9 +49,9 @@ func (s *Store) Forget(ctx context.Context, consumer, messageID string, by yekba
 	})
 }
 
-// Restore implements storage.RestoreStore.
-func (s *Store) Restore(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
-	return s.act(ctx, yekbar.AuditEntry{Action: audit.Restore, Consumer: consumer, MessageID: messageID, By: by}, func(k claimKey, _ *yekbar.AuditEntry) error {
+// Restore implements storage.Backend.
+func (s *backend) Restore(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
+	return s.act(ctx, yekbar.AuditEntry{Action: audit.Restore, Consumer: consumer, MessageID: messageID, By: by}, storage.AnyVersion, func(k claimKey, _ *yekbar.AuditEntry) error {
 		old, claimed := s.claims[k]
 		if s.refusesRestore(k) {
 			return fmt.Errorf("%w: it is %s", yekbar.ErrNotDiscarded, old.state)
@@ -75,7 +76,7 @@ func (s *Store) Restore(ctx context.Context, consumer, messageID string, by yekb
 }
 
 // refusesRestore needs the lock.
-func (s *Store) refusesRestore(k claimKey) bool {
+func (s *backend) refusesRestore(k claimKey) bool {
 	var held *yekbar.HeldMessage
 	if h, ok := s.held[k]; ok {
 		held = &h
@@ -85,7 +86,7 @@ func (s *Store) refusesRestore(k claimKey) bool {
 
 // discarded reads the copy of a message from the audit log: the newest one. The
 // entries of a consumer that was renamed keep its former name.
-func (s *Store) discarded(k claimKey) (*yekbar.HeldMessage, error) {
+func (s *backend) discarded(k claimKey) (*yekbar.HeldMessage, error) {
 	for _, e := range slices.Backward(s.audit) {
 		if e.MessageID != k.messageID || (e.Consumer != k.consumer && s.consumers[e.Consumer].renamedTo != k.consumer) ||
 			!audit.Of(e.Action).Discards(e.Detail) {

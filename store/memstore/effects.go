@@ -13,14 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
-var (
-	_ storage.EffectSession    = session{}
-	_ storage.WatermarkSession = session{}
-	_ storage.EffectStore      = (*Store)(nil)
-	_ storage.EffectOperator   = (*Store)(nil)
-)
-
-// PlanEffect implements storage.EffectSession.
+// PlanEffect implements storage.Session.
 func (s session) PlanEffect(ctx context.Context, h *yekbar.HeldMessage, wait time.Duration) (yekbar.Claimed, error) {
 	t := s.t
 	if h.State != yekbar.StateParked {
@@ -53,7 +46,7 @@ func (s session) PlanEffect(ctx context.Context, h *yekbar.HeldMessage, wait tim
 
 // holdPlanned makes the planned effects of a committed transaction visible. The
 // caller holds the lock.
-func (s *Store) holdPlanned(hs []yekbar.HeldMessage) {
+func (s *backend) holdPlanned(hs []yekbar.HeldMessage) {
 	for _, h := range hs {
 		h.At = s.now()
 		h.Due = h.At.Add(h.Delay)
@@ -62,7 +55,7 @@ func (s *Store) holdPlanned(hs []yekbar.HeldMessage) {
 	}
 }
 
-// EndEffect implements storage.EffectSession.
+// EndEffect implements storage.Session.
 func (s session) EndEffect(_ context.Context, consumer, messageID string) error {
 	t := s.t
 	t.s.mu.Lock()
@@ -74,7 +67,7 @@ func (s session) EndEffect(_ context.Context, consumer, messageID string) error 
 	return nil
 }
 
-// ReadWatermark implements storage.WatermarkSession.
+// ReadWatermark implements storage.Session.
 func (s session) ReadWatermark(_ context.Context, consumer string) (time.Time, error) {
 	t := s.t
 	t.s.mu.Lock()
@@ -84,17 +77,17 @@ func (s session) ReadWatermark(_ context.Context, consumer string) (time.Time, e
 
 // callsOf returns the record of an effect's calls, or an empty one. The caller holds
 // the lock.
-func (s *Store) callsOf(k claimKey) storage.EffectCalls {
+func (s *backend) callsOf(k claimKey) storage.EffectCalls {
 	c := s.effects[k]
 	c.Now, c.Answer = s.now(), slices.Clone(c.Answer)
 	return c
 }
 
-// BeginCall implements storage.EffectStore.
-func (s *Store) BeginCall(ctx context.Context, consumer, messageID string, repeat time.Duration) (c storage.EffectCalls, begun bool, err error) {
+// BeginCall implements storage.Backend.
+func (s *backend) BeginCall(ctx context.Context, consumer, messageID string, version yekbar.Version, repeat time.Duration) (c storage.EffectCalls, begun bool, err error) {
 	k := claimKey{consumer, messageID}
 	err = s.whenLanded(ctx, "begin the call of an effect", k, func() error {
-		err := s.checkVersion(k, storage.WantedVersion(ctx))
+		err := s.checkVersion(k, version)
 		if s.held[k].State != yekbar.StateParked {
 			err = yekbar.ErrNotHeld
 		}
@@ -116,8 +109,8 @@ func (s *Store) BeginCall(ctx context.Context, consumer, messageID string, repea
 	return c, begun, err
 }
 
-// UndoCalls implements storage.EffectStore.
-func (s *Store) UndoCalls(ctx context.Context, consumer, messageID string, c storage.EffectCalls) (bool, error) {
+// UndoCalls implements storage.Backend.
+func (s *backend) UndoCalls(ctx context.Context, consumer, messageID string, c storage.EffectCalls) (bool, error) {
 	if err := ctx.Err(); err != nil {
 		return false, fmt.Errorf("memstore: record that the calls of effect %q of %q did nothing: %w", messageID, consumer, err)
 	}
@@ -134,8 +127,8 @@ func (s *Store) UndoCalls(ctx context.Context, consumer, messageID string, c sto
 	return true, nil
 }
 
-// SetAnswer implements storage.EffectStore.
-func (s *Store) SetAnswer(ctx context.Context, consumer, messageID string, answer []byte) error {
+// SetAnswer implements storage.Backend.
+func (s *backend) SetAnswer(ctx context.Context, consumer, messageID string, answer []byte) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("memstore: store the answer to effect %q of %q: %w", messageID, consumer, err)
 	}
@@ -147,14 +140,14 @@ func (s *Store) SetAnswer(ctx context.Context, consumer, messageID string, answe
 	return nil
 }
 
-func (s *Store) setAnswer(k claimKey, answer []byte) {
+func (s *backend) setAnswer(k claimKey, answer []byte) {
 	c := s.effects[k]
 	c.Answer = append([]byte{}, answer...)
 	s.effects[k] = c
 }
 
-// FindCalls implements storage.EffectOperator.
-func (s *Store) FindCalls(ctx context.Context, consumer string, messageIDs []string) (map[string]storage.EffectCalls, error) {
+// FindCalls implements storage.Backend.
+func (s *backend) FindCalls(ctx context.Context, consumer string, messageIDs []string) (map[string]storage.EffectCalls, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("memstore: read the calls of the effects of %q: %w", consumer, err)
 	}
@@ -169,14 +162,14 @@ func (s *Store) FindCalls(ctx context.Context, consumer string, messageIDs []str
 	return found, nil
 }
 
-func (s *Store) hasCalls(k claimKey) bool {
+func (s *backend) hasCalls(k claimKey) bool {
 	_, ok := s.effects[k]
 	return ok
 }
 
-// EffectDone implements storage.EffectOperator.
-func (s *Store) EffectDone(ctx context.Context, consumer, messageID string, answer []byte, by yekbar.Actor) error {
-	return s.act(ctx, yekbar.AuditEntry{Action: audit.Done, Consumer: consumer, MessageID: messageID, By: by, Detail: slices.Clone(answer)}, func(k claimKey, e *yekbar.AuditEntry) error {
+// EffectDone implements storage.Backend.
+func (s *backend) EffectDone(ctx context.Context, consumer, messageID string, version yekbar.Version, answer []byte, by yekbar.Actor) error {
+	return s.act(ctx, yekbar.AuditEntry{Action: audit.Done, Consumer: consumer, MessageID: messageID, By: by, Detail: slices.Clone(answer)}, version, func(k claimKey, e *yekbar.AuditEntry) error {
 		if _, ok := s.held[k]; !ok {
 			return yekbar.ErrNotHeld
 		}
@@ -188,9 +181,9 @@ func (s *Store) EffectDone(ctx context.Context, consumer, messageID string, answ
 	})
 }
 
-// RepeatEffect implements storage.EffectOperator.
-func (s *Store) RepeatEffect(ctx context.Context, consumer, messageID, key string, by yekbar.Actor) error {
-	return s.act(ctx, yekbar.AuditEntry{Action: audit.Again, Consumer: consumer, MessageID: messageID, By: by}, func(k claimKey, e *yekbar.AuditEntry) error {
+// RepeatEffect implements storage.Backend.
+func (s *backend) RepeatEffect(ctx context.Context, consumer, messageID string, version yekbar.Version, key string, by yekbar.Actor) error {
+	return s.act(ctx, yekbar.AuditEntry{Action: audit.Again, Consumer: consumer, MessageID: messageID, By: by}, version, func(k claimKey, e *yekbar.AuditEntry) error {
 		if s.held[k].State != yekbar.StateDead {
 			return yekbar.ErrNotHeld
 		}
@@ -207,8 +200,8 @@ func (s *Store) RepeatEffect(ctx context.Context, consumer, messageID, key strin
 	})
 }
 
-// AssumeCalled implements storage.EffectOperator.
-func (s *Store) AssumeCalled(ctx context.Context, consumer string, by yekbar.Actor) (n int, err error) {
+// AssumeCalled implements storage.Backend.
+func (s *backend) AssumeCalled(ctx context.Context, consumer string, by yekbar.Actor) (n int, err error) {
 	if err := errorsOf(ctx, by); err != nil {
 		return 0, fmt.Errorf("memstore: assume that the effects of %q were called: %w", consumer, err)
 	}

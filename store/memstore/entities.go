@@ -12,11 +12,6 @@ import (
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
-var (
-	_ yekbar.EntityStore   = (*Store)(nil)
-	_ yekbar.EntitySession = session{}
-)
-
 type entityKey struct{ consumer, name string }
 
 // higher returns the row that stays when e is written over old, which may be zero.
@@ -40,7 +35,7 @@ func (t *Tx) lockEntity(ctx context.Context, k entityKey, wait time.Duration) er
 	}
 }
 
-// RaiseVersions implements yekbar.EntitySession.
+// RaiseVersions implements storage.Session.
 func (s session) RaiseVersions(ctx context.Context, consumer string, es []yekbar.StoredEntity, wait time.Duration) (stored []yekbar.Entity, _ error) {
 	t := s.t
 	for _, e := range es {
@@ -63,7 +58,7 @@ func (s session) RaiseVersions(ctx context.Context, consumer string, es []yekbar
 	return stored, nil
 }
 
-// Record implements yekbar.EntitySession.
+// Record implements storage.Session.
 func (s session) Record(_ context.Context, e yekbar.AuditEntry) error {
 	s.t.s.mu.Lock()
 	defer s.t.s.mu.Unlock()
@@ -71,8 +66,8 @@ func (s session) Record(_ context.Context, e yekbar.AuditEntry) error {
 	return s.t.usable()
 }
 
-// Entities implements yekbar.EntityStore.
-func (s *Store) Entities(_ context.Context, consumer, name string, limit int) (es []yekbar.StoredEntity, _ error) {
+// Entities implements storage.Backend.
+func (s *backend) Entities(_ context.Context, consumer, name string, limit int) (es []yekbar.StoredEntity, _ error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for k, e := range s.entities {
@@ -86,8 +81,8 @@ func (s *Store) Entities(_ context.Context, consumer, name string, limit int) (e
 	return es[:min(max(limit, 0), len(es))], nil
 }
 
-// ResetEntity implements yekbar.EntityStore. It waits up to 5 s for a handler of the entity.
-func (s *Store) ResetEntity(ctx context.Context, consumer string, from yekbar.Entity, to *yekbar.Entity, by yekbar.Actor) error {
+// ResetEntity implements storage.Backend. It waits up to 5 s for a handler of the entity.
+func (s *backend) ResetEntity(ctx context.Context, consumer string, from yekbar.Entity, to *yekbar.Entity, by yekbar.Actor) error {
 	if err := by.Validate(); err != nil {
 		return err
 	}
@@ -115,7 +110,7 @@ func (s *Store) ResetEntity(ctx context.Context, consumer string, from yekbar.En
 }
 
 // moveEntities moves entities to a consumer's new name. The caller holds the lock.
-func (s *Store) moveEntities(former, name string) {
+func (s *backend) moveEntities(former, name string) {
 	for k, e := range s.entities {
 		if to := (entityKey{name, k.name}); k.consumer == former {
 			s.entities[to] = higher(s.entities[to], e)

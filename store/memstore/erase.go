@@ -11,14 +11,16 @@ import (
 	"github.com/yekbar-go/yekbar/internal/catalog/reasons"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 // Eraser is for Yekbar's own packages.
-func (s *Store) Eraser() erasure.Eraser { return eraser{s} }
+func (s *backend) Eraser() erasure.Eraser { return eraser{s} }
 
-type eraser struct{ *Store }
+type eraser struct{ *backend }
 
 func (s eraser) Search(_ context.Context, q erasure.Query, take func(erasure.Trace)) error {
 	s.mu.Lock()
@@ -32,7 +34,7 @@ func (s eraser) Search(_ context.Context, q erasure.Query, take func(erasure.Tra
 		r := s.outbox.rows[position]
 		t := erasure.Trace{Place: erasure.InOutbox, Position: position, Source: r.Message.Source, ID: r.Message.ID, Key: r.Message.OrderingKey, Topic: r.Message.Topic}
 		t.SetContent(r.Message.Payload, schema.EncodeHeader(r.Message.Header))
-		if r.State != outbox.Sent {
+		if r.State != outboxtable.Sent {
 			t.Pending = string(r.State)
 		}
 		add(t)
@@ -72,10 +74,10 @@ func (s eraser) Keyless(context.Context) (map[string]int, error) {
 		}
 	}
 	for _, c := range s.claims {
-		count(schema.Results, c.result != nil && string(c.result) != yekbar.ErasedResult)
+		count(schema.Results, c.result != nil && string(c.result) != messageids.Erased)
 	}
 	for k, a := range s.attempts {
-		count(schema.Attempts, len(a.errors) > 0 && k.messageID != yekbar.SelfPauseID)
+		count(schema.Attempts, len(a.errors) > 0 && k.messageID != storage.SelfPauseID)
 	}
 	for _, e := range s.audit {
 		count(schema.AuditLog, hasContent(e) && audit.Of(e.Action).Content == audit.Parts)
@@ -85,7 +87,7 @@ func (s eraser) Keyless(context.Context) (map[string]int, error) {
 
 func (s eraser) Erase(ctx context.Context, t erasure.Trace, force bool, by yekbar.Actor) (discarded bool, err error) {
 	e := yekbar.AuditEntry{Action: audit.Erase, Consumer: t.Consumer, MessageID: cmp.Or(t.MessageID, t.ID), By: by}
-	err = s.act(ctx, e, func(k claimKey, _ *yekbar.AuditEntry) error {
+	err = s.act(ctx, e, storage.AnyVersion, func(k claimKey, _ *yekbar.AuditEntry) error {
 		switch row := s.outbox.rows[t.Position]; {
 		case t.Place == erasure.InConsumer:
 			_, held := s.held[k]
@@ -100,7 +102,7 @@ func (s eraser) Erase(ctx context.Context, t erasure.Trace, force bool, by yekba
 				s.audit[i].Detail = nil
 			}
 		case t.Place == erasure.InOutbox && row != nil:
-			discarded = row.State != outbox.Sent
+			discarded = row.State != outboxtable.Sent
 			if discarded && !force {
 				return erasure.ErrPending
 			} else if discarded {
@@ -174,7 +176,7 @@ func (s eraser) eraseMessage(k claimKey, pending bool, by yekbar.Actor) {
 		s.log(yekbar.AuditEntry{Action: audit.Discard, Consumer: k.consumer, MessageID: k.messageID, By: by})
 	}
 	if c.result != nil {
-		c.result = []byte(yekbar.ErasedResult)
+		c.result = []byte(messageids.Erased)
 	}
 	s.claims[k] = c
 	delete(s.held, k)

@@ -13,8 +13,8 @@ import (
 	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-// Claim implements yekbar.OperatorStore.
-func (s *Store) Claim(_ context.Context, consumer, messageID string) (yekbar.Claimed, error) {
+// Claim implements storage.Backend.
+func (s *backend) Claim(_ context.Context, consumer, messageID string) (yekbar.Claimed, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c, ok := s.claims[claimKey{consumer, messageID}]
@@ -24,8 +24,8 @@ func (s *Store) Claim(_ context.Context, consumer, messageID string) (yekbar.Cla
 	return c.claimed(), nil
 }
 
-// FindClaims implements storage.ClaimFinder.
-func (s *Store) FindClaims(_ context.Context, consumer, id string) ([]string, error) {
+// FindClaims implements storage.Backend.
+func (s *backend) FindClaims(_ context.Context, consumer, id string) ([]string, error) {
 	if id == "" {
 		return nil, nil
 	}
@@ -42,8 +42,8 @@ func (s *Store) FindClaims(_ context.Context, consumer, id string) ([]string, er
 	return found, nil
 }
 
-// LastApplied implements yekbar.OperatorStore.
-func (s *Store) LastApplied(_ context.Context, consumer string) (last time.Time, err error) {
+// LastApplied implements storage.Backend.
+func (s *backend) LastApplied(_ context.Context, consumer string) (last time.Time, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for k, c := range s.claims {
@@ -54,8 +54,8 @@ func (s *Store) LastApplied(_ context.Context, consumer string) (last time.Time,
 	return last, nil
 }
 
-// Consumers implements yekbar.OperatorStore.
-func (s *Store) Consumers(context.Context) ([]yekbar.ConsumerStatus, error) {
+// Consumers implements storage.Backend.
+func (s *backend) Consumers(context.Context) ([]yekbar.ConsumerStatus, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := map[string]yekbar.ConsumerStatus{}
@@ -71,7 +71,7 @@ func (s *Store) Consumers(context.Context) ([]yekbar.ConsumerStatus, error) {
 			Name: name, Subscription: c.subscription, Watermark: c.pruning.Watermark, Reasons: map[string]int64{},
 			Paused: c.paused, PausedBy: c.pausedBy, PausedAt: c.pausedAt, SeenAt: latest(c.pruning.CalledAt, c.savedAt),
 		}
-		if reasons := s.attempts[claimKey{name, yekbar.SelfPauseID}].errors; len(reasons) > 0 {
+		if reasons := s.attempts[claimKey{name, storage.SelfPauseID}].errors; len(reasons) > 0 {
 			st.SelfPausedAt, st.SelfPauseReason = st.SeenAt, reasons[len(reasons)-1] // attempts have no time here
 		}
 		return st
@@ -101,8 +101,8 @@ func (s *Store) Consumers(context.Context) ([]yekbar.ConsumerStatus, error) {
 	return slices.SortedFunc(maps.Values(all), func(a, b yekbar.ConsumerStatus) int { return cmp.Compare(a.Name, b.Name) }), nil
 }
 
-// CountHeld implements storage.HeldCounter.
-func (s *Store) CountHeld(ctx context.Context, consumer string) (yekbar.ConsumerStatus, error) {
+// CountHeld implements storage.Backend.
+func (s *backend) CountHeld(ctx context.Context, consumer string) (yekbar.ConsumerStatus, error) {
 	all, err := s.Consumers(ctx)
 	for _, c := range all {
 		if c.Name == consumer {
@@ -112,8 +112,8 @@ func (s *Store) CountHeld(ctx context.Context, consumer string) (yekbar.Consumer
 	return yekbar.ConsumerStatus{Name: consumer, Reasons: map[string]int64{}}, err
 }
 
-// Held implements yekbar.OperatorStore.
-func (s *Store) Held(ctx context.Context, f yekbar.HeldFilter) iter.Seq2[*yekbar.HeldMessage, error] {
+// Held implements storage.Backend.
+func (s *backend) Held(ctx context.Context, f yekbar.HeldFilter) iter.Seq2[*yekbar.HeldMessage, error] {
 	return listHeld(ctx, s, storage.HeadFilter{HeldFilter: f}, func(h yekbar.HeldMessage) *yekbar.HeldMessage {
 		h = copyHeld(h)
 		return &h
@@ -121,7 +121,7 @@ func (s *Store) Held(ctx context.Context, f yekbar.HeldFilter) iter.Seq2[*yekbar
 }
 
 // listHeld lists copies of the held messages that a filter selects, newest first.
-func listHeld[T any](ctx context.Context, s *Store, f storage.HeadFilter, copyOf func(yekbar.HeldMessage) *T) iter.Seq2[*T, error] {
+func listHeld[T any](ctx context.Context, s *backend, f storage.HeadFilter, copyOf func(yekbar.HeldMessage) *T) iter.Seq2[*T, error] {
 	return func(yield func(*T, error) bool) {
 		if err := ctx.Err(); err != nil {
 			yield(nil, fmt.Errorf("memstore: list the held messages: %w", err))
@@ -142,7 +142,7 @@ func listHeld[T any](ctx context.Context, s *Store, f storage.HeadFilter, copyOf
 }
 
 // filterHeld returns the messages themselves. The caller holds the lock.
-func (s *Store) filterHeld(f storage.HeadFilter) []yekbar.HeldMessage {
+func (s *backend) filterHeld(f storage.HeadFilter) []yekbar.HeldMessage {
 	var hs []yekbar.HeldMessage
 	for k, h := range s.held {
 		if is(f.Consumer, h.Consumer) && is(f.MessageID, h.MessageID) && is(f.Reason, h.Reason) && is(f.State, h.State) &&
@@ -167,8 +167,8 @@ func first[T any](all []T, limit int) []T {
 	return all
 }
 
-// Audit implements yekbar.OperatorStore.
-func (s *Store) Audit(ctx context.Context, f yekbar.AuditFilter) iter.Seq2[*yekbar.AuditEntry, error] {
+// Audit implements storage.Backend.
+func (s *backend) Audit(ctx context.Context, f yekbar.AuditFilter) iter.Seq2[*yekbar.AuditEntry, error] {
 	return func(yield func(*yekbar.AuditEntry, error) bool) {
 		if err := ctx.Err(); err != nil {
 			yield(nil, fmt.Errorf("memstore: list the audit log: %w", err))
@@ -186,7 +186,7 @@ func (s *Store) Audit(ctx context.Context, f yekbar.AuditFilter) iter.Seq2[*yekb
 	}
 }
 
-func (s *Store) filterAudit(f yekbar.AuditFilter) []yekbar.AuditEntry {
+func (s *backend) filterAudit(f yekbar.AuditFilter) []yekbar.AuditEntry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var es []yekbar.AuditEntry

@@ -11,23 +11,21 @@ import (
 	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-var _ storage.MinuteStore = (*Store)(nil)
-
 type minuteKey struct {
 	width            time.Duration
 	minute           int64
 	consumer, worker string
 }
 
-// MinuteClock implements storage.MinuteStore.
-func (s *Store) MinuteClock(context.Context) (time.Time, error) {
+// MinuteClock implements storage.Backend.
+func (s *backend) MinuteClock(context.Context) (time.Time, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.now(), nil
 }
 
-// SaveMinutes implements storage.MinuteStore.
-func (s *Store) SaveMinutes(ctx context.Context, rows []storage.WorkerMinute) error {
+// SaveMinutes implements storage.Backend.
+func (s *backend) SaveMinutes(ctx context.Context, rows []storage.WorkerMinute) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("memstore: save the figures of a worker: %w", err)
 	}
@@ -46,16 +44,16 @@ func copyMinute(r storage.WorkerMinute) storage.WorkerMinute {
 	return r
 }
 
-// PruneMinutes implements storage.MinuteStore.
-func (s *Store) PruneMinutes(_ context.Context, before time.Time) (more bool, err error) {
+// PruneMinutes implements storage.Backend.
+func (s *backend) PruneMinutes(_ context.Context, before time.Time) (more bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.minutes, func(_ minuteKey, r storage.WorkerMinute) bool { return r.Minute.Before(before) })
 	return false, nil
 }
 
-// Minutes implements storage.MinuteStore.
-func (s *Store) Minutes(ctx context.Context, width time.Duration, from time.Time) (rows []storage.WorkerMinute, err error) {
+// Minutes implements storage.Backend.
+func (s *backend) Minutes(ctx context.Context, width time.Duration, from time.Time) (rows []storage.WorkerMinute, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("memstore: read the figures of the workers: %w", err)
 	}
@@ -70,8 +68,8 @@ func (s *Store) Minutes(ctx context.Context, width time.Duration, from time.Time
 	return rows, nil
 }
 
-// LastMinutes implements storage.MinuteStore.
-func (s *Store) LastMinutes(ctx context.Context, width time.Duration, from time.Time) ([]storage.WorkerMinute, error) {
+// LastMinutes implements storage.Backend.
+func (s *backend) LastMinutes(ctx context.Context, width time.Duration, from time.Time) ([]storage.WorkerMinute, error) {
 	rows, err := s.Minutes(ctx, width, from)
 	last := map[minuteKey]storage.WorkerMinute{}
 	for _, r := range rows {
@@ -82,8 +80,8 @@ func (s *Store) LastMinutes(ctx context.Context, width time.Duration, from time.
 	return slices.Collect(maps.Values(last)), err
 }
 
-// SumMinutes implements storage.MinuteStore.
-func (s *Store) SumMinutes(ctx context.Context, width time.Duration, from time.Time) ([]storage.WorkerMinute, error) {
+// SumMinutes implements storage.Backend.
+func (s *backend) SumMinutes(ctx context.Context, width time.Duration, from time.Time) ([]storage.WorkerMinute, error) {
 	rows, err := s.Minutes(ctx, width, from)
 	sums := map[minuteKey]storage.WorkerMinute{}
 	for _, r := range rows {

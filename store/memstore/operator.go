@@ -12,18 +12,17 @@ import (
 	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/refuse"
-	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // act runs an operator's change of a message, and writes it to the audit log. It
 // waits until no attempt of the message is in flight.
-func (s *Store) act(ctx context.Context, e yekbar.AuditEntry, fn func(claimKey, *yekbar.AuditEntry) error) error {
+func (s *backend) act(ctx context.Context, e yekbar.AuditEntry, version yekbar.Version, fn func(claimKey, *yekbar.AuditEntry) error) error {
 	if err := e.By.Validate(); err != nil {
 		return err
 	}
 	k := claimKey{e.Consumer, e.MessageID}
 	return s.whenLanded(ctx, e.Action, k, func() error {
-		err := s.checkVersion(k, storage.WantedVersion(ctx))
+		err := s.checkVersion(k, version)
 		if err == nil {
 			err = fn(k, &e)
 		}
@@ -35,20 +34,20 @@ func (s *Store) act(ctx context.Context, e yekbar.AuditEntry, fn func(claimKey, 
 	})
 }
 
-func (s *Store) setState(k claimKey, state yekbar.State) {
+func (s *backend) setState(k claimKey, state yekbar.State) {
 	c := s.claims[k]
 	c.state = state
 	s.claims[k] = c
 }
 
 // log adds an entry to the audit log. The caller holds the lock.
-func (s *Store) log(e yekbar.AuditEntry) {
+func (s *backend) log(e yekbar.AuditEntry) {
 	e.ID, e.At = s.auditRemoved+int64(len(s.audit)+1), s.now()
 	s.audit = append(s.audit, e)
 }
 
-// Record implements yekbar.OperatorStore.
-func (s *Store) Record(_ context.Context, e yekbar.AuditEntry) error {
+// Record implements storage.Backend.
+func (s *backend) Record(_ context.Context, e yekbar.AuditEntry) error {
 	if err := e.By.Validate(); err != nil {
 		return err
 	}
@@ -61,7 +60,7 @@ func (s *Store) Record(_ context.Context, e yekbar.AuditEntry) error {
 
 // RecordAfter is for relays, which keep the destinations of the outbox in the audit log. It writes
 // e only if the newest entry with its consumer and message ID has the ID newest; 0: there is none.
-func (s *Store) RecordAfter(_ context.Context, e yekbar.AuditEntry, newest int64) (written bool, err error) {
+func (s *backend) RecordAfter(_ context.Context, e yekbar.AuditEntry, newest int64) (written bool, err error) {
 	if err := e.By.Validate(); err != nil {
 		return false, err
 	}
@@ -78,7 +77,7 @@ func (s *Store) RecordAfter(_ context.Context, e yekbar.AuditEntry, newest int64
 
 // newestEntry returns the newest audit entry about a message, or the zero entry. The caller holds
 // the lock.
-func (s *Store) newestEntry(consumer, messageID string) yekbar.AuditEntry {
+func (s *backend) newestEntry(consumer, messageID string) yekbar.AuditEntry {
 	for i := range slices.Backward(s.audit) {
 		if e := &s.audit[i]; e.Consumer == consumer && e.MessageID == messageID {
 			return *e
@@ -87,18 +86,18 @@ func (s *Store) newestEntry(consumer, messageID string) yekbar.AuditEntry {
 	return yekbar.AuditEntry{}
 }
 
-// Replay implements yekbar.OperatorStore.
-func (s *Store) Replay(ctx context.Context, consumer, messageID string, payload []byte, by yekbar.Actor) error {
-	return s.replay(ctx, consumer, messageID, payload, by, false)
+// Replay implements storage.Backend.
+func (s *backend) Replay(ctx context.Context, consumer, messageID string, version yekbar.Version, payload []byte, by yekbar.Actor) error {
+	return s.replay(ctx, consumer, messageID, version, payload, by, false)
 }
 
-// ReplayAnyway implements storage.RepeatStore.
-func (s *Store) ReplayAnyway(ctx context.Context, consumer, messageID string, payload []byte, by yekbar.Actor) error {
-	return s.replay(ctx, consumer, messageID, payload, by, true)
+// ReplayAnyway implements storage.Backend.
+func (s *backend) ReplayAnyway(ctx context.Context, consumer, messageID string, version yekbar.Version, payload []byte, by yekbar.Actor) error {
+	return s.replay(ctx, consumer, messageID, version, payload, by, true)
 }
 
-func (s *Store) replay(ctx context.Context, consumer, messageID string, payload []byte, by yekbar.Actor, anyway bool) error {
-	return s.act(ctx, yekbar.AuditEntry{Action: audit.Replay, Consumer: consumer, MessageID: messageID, By: by}, func(k claimKey, e *yekbar.AuditEntry) error {
+func (s *backend) replay(ctx context.Context, consumer, messageID string, version yekbar.Version, payload []byte, by yekbar.Actor, anyway bool) error {
+	return s.act(ctx, yekbar.AuditEntry{Action: audit.Replay, Consumer: consumer, MessageID: messageID, By: by}, version, func(k claimKey, e *yekbar.AuditEntry) error {
 		h, ok := s.held[k]
 		if !ok || h.State != yekbar.StateDead {
 			return yekbar.ErrNotHeld
@@ -121,7 +120,7 @@ func (s *Store) replay(ctx context.Context, consumer, messageID string, payload 
 
 // tryAgain parks a held message, and moves its attempts and errors to e. The caller
 // holds the lock.
-func (s *Store) tryAgain(k claimKey, e *yekbar.AuditEntry, due time.Time) {
+func (s *backend) tryAgain(k claimKey, e *yekbar.AuditEntry, due time.Time) {
 	h := s.held[k]
 	heldcopy.Remember(e, &h)
 	h.State = yekbar.StateParked
@@ -137,9 +136,9 @@ func (s *Store) tryAgain(k claimKey, e *yekbar.AuditEntry, due time.Time) {
 	s.setState(k, yekbar.StateParked)
 }
 
-// MakeDue implements yekbar.OperatorStore.
-func (s *Store) MakeDue(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
-	return s.act(ctx, yekbar.AuditEntry{Action: audit.Due, Consumer: consumer, MessageID: messageID, By: by}, func(k claimKey, _ *yekbar.AuditEntry) error {
+// MakeDue implements storage.Backend.
+func (s *backend) MakeDue(ctx context.Context, consumer, messageID string, version yekbar.Version, by yekbar.Actor) error {
+	return s.act(ctx, yekbar.AuditEntry{Action: audit.Due, Consumer: consumer, MessageID: messageID, By: by}, version, func(k claimKey, _ *yekbar.AuditEntry) error {
 		h, ok := s.held[k]
 		if !ok || h.State != yekbar.StateParked {
 			return yekbar.ErrNotHeld
@@ -150,13 +149,13 @@ func (s *Store) MakeDue(ctx context.Context, consumer, messageID string, by yekb
 	})
 }
 
-// SetPaused implements yekbar.OperatorStore.
-func (s *Store) SetPaused(ctx context.Context, consumer string, paused bool, by yekbar.Actor) error {
+// SetPaused implements storage.Backend.
+func (s *backend) SetPaused(ctx context.Context, consumer string, paused bool, by yekbar.Actor) error {
 	if err := by.Validate(); err != nil {
 		return err
 	}
 	if !paused {
-		if err := recovery.CheckResume(ctx, s, s, consumer); err != nil {
+		if err := recovery.CheckResume(ctx, s, consumer); err != nil {
 			return fmt.Errorf("memstore: resume consumer %q: %w", consumer, err)
 		}
 	}
@@ -179,8 +178,8 @@ func (s *Store) SetPaused(ctx context.Context, consumer string, paused bool, by 
 	return nil
 }
 
-// Paused implements yekbar.OperatorStore.
-func (s *Store) Paused(_ context.Context, consumer string) (by yekbar.Actor, paused bool, err error) {
+// Paused implements storage.Backend.
+func (s *backend) Paused(_ context.Context, consumer string) (by yekbar.Actor, paused bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.consumers[consumer]

@@ -5,29 +5,26 @@ import (
 	"errors"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-var _ storage.BulkStore = (*Store)(nil)
-
-// DiscardMany implements storage.BulkStore.
-func (s *Store) DiscardMany(ctx context.Context, consumer string, messages map[string]yekbar.Version, by yekbar.Actor) ([]string, error) {
+// DiscardMany implements storage.Backend.
+func (s *backend) DiscardMany(ctx context.Context, consumer string, messages map[string]yekbar.Version, by yekbar.Actor) ([]string, error) {
 	return s.changeMany(ctx, consumer, messages, by, s.Discard)
 }
 
-// MakeDueMany implements storage.BulkStore.
-func (s *Store) MakeDueMany(ctx context.Context, consumer string, messages map[string]yekbar.Version, by yekbar.Actor) ([]string, error) {
+// MakeDueMany implements storage.Backend.
+func (s *backend) MakeDueMany(ctx context.Context, consumer string, messages map[string]yekbar.Version, by yekbar.Actor) ([]string, error) {
 	return s.changeMany(ctx, consumer, messages, by, s.MakeDue)
 }
 
-// RestoreMany implements storage.BulkStore.
-func (s *Store) RestoreMany(ctx context.Context, consumer string, messageIDs []string, by yekbar.Actor) ([]string, error) {
+// RestoreMany implements storage.Backend.
+func (s *backend) RestoreMany(ctx context.Context, consumer string, messageIDs []string, by yekbar.Actor) ([]string, error) {
 	return changeEach(messageIDs, func(id string) error { return s.Restore(ctx, consumer, id, by) })
 }
 
 // changeMany changes held messages one by one, oldest first.
-func (s *Store) changeMany(ctx context.Context, consumer string, messages map[string]yekbar.Version, by yekbar.Actor,
-	change func(ctx context.Context, consumer, id string, by yekbar.Actor) error,
+func (s *backend) changeMany(ctx context.Context, consumer string, messages map[string]yekbar.Version, by yekbar.Actor,
+	change func(ctx context.Context, consumer, id string, version yekbar.Version, by yekbar.Actor) error,
 ) ([]string, error) {
 	var hs []yekbar.HeldMessage
 	s.mu.Lock()
@@ -37,7 +34,7 @@ func (s *Store) changeMany(ctx context.Context, consumer string, messages map[st
 		}
 	}
 	s.mu.Unlock()
-	return changeEach(oldestFirst(hs), func(id string) error { return change(storage.IfVersion(ctx, messages[id]), consumer, id, by) })
+	return changeEach(oldestFirst(hs), func(id string) error { return change(ctx, consumer, id, messages[id], by) })
 }
 
 func changeEach(ids []string, change func(id string) error) (changed []string, _ error) {

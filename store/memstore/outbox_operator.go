@@ -13,27 +13,27 @@ import (
 	"github.com/yekbar-go/yekbar/internal/records/deepcopy"
 	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
-func (q *outboxQueue) Rows(ctx context.Context, f outbox.Filter) iter.Seq2[*outbox.Row, error] {
-	return func(yield func(*outbox.Row, error) bool) {
+func (q *outboxQueue) Rows(ctx context.Context, f outboxtable.Filter) iter.Seq2[*outboxtable.Row, error] {
+	return func(yield func(*outboxtable.Row, error) bool) {
 		o, err := q.lock(ctx, "rows")
 		if err != nil {
 			yield(nil, err)
 			return
 		}
-		var rows []outbox.Row
+		var rows []outboxtable.Row
 		for _, row := range o.rows {
 			inState := is(f.State, row.State)
-			if f.State == outbox.Scheduled {
-				inState = row.State == outbox.Waiting && row.Due.After(q.now())
+			if f.State == outboxtable.Scheduled {
+				inState = row.State == outboxtable.Waiting && row.Due.After(q.now())
 			}
 			if is(f.Topic, row.Message.Topic) && is(f.OrderingKey, row.Message.OrderingKey) && inState && row.Position > f.After {
 				r := row.Row
 				r.Message = deepcopy.Message(r.Message)
 				r.Errors = slices.Clone(r.Errors)
-				r.Held = row.State == outbox.Waiting && o.waits(row)
+				r.Held = row.State == outboxtable.Waiting && o.waits(row)
 				if key := o.keys[r.Message.OrderingKey]; r.Held && key != nil && !key.manual {
 					r.Due = key.due
 				}
@@ -41,7 +41,7 @@ func (q *outboxQueue) Rows(ctx context.Context, f outbox.Filter) iter.Seq2[*outb
 			}
 		}
 		q.mu.Unlock()
-		slices.SortFunc(rows, func(a, b outbox.Row) int { return cmp.Compare(a.Position, b.Position) })
+		slices.SortFunc(rows, func(a, b outboxtable.Row) int { return cmp.Compare(a.Position, b.Position) })
 		for _, row := range first(rows, f.Limit) {
 			if !yield(&row, nil) {
 				return
@@ -50,9 +50,9 @@ func (q *outboxQueue) Rows(ctx context.Context, f outbox.Filter) iter.Seq2[*outb
 	}
 }
 
-// Heads implements outbox.SurveyQueue.
-func (q *outboxQueue) Heads(ctx context.Context, f outbox.Filter) iter.Seq2[*outbox.Row, error] {
-	return func(yield func(*outbox.Row, error) bool) {
+// Heads implements outboxtable.Queue.
+func (q *outboxQueue) Heads(ctx context.Context, f outboxtable.Filter) iter.Seq2[*outboxtable.Row, error] {
+	return func(yield func(*outboxtable.Row, error) bool) {
 		for r, err := range q.Rows(ctx, f) {
 			if err == nil {
 				r.Size = len(r.Message.Payload)
@@ -66,8 +66,8 @@ func (q *outboxQueue) Heads(ctx context.Context, f outbox.Filter) iter.Seq2[*out
 	}
 }
 
-// StatsUpTo implements outbox.SurveyQueue.
-func (q *outboxQueue) StatsUpTo(ctx context.Context, limit int) (outbox.Stats, error) {
+// StatsUpTo implements outboxtable.Queue.
+func (q *outboxQueue) StatsUpTo(ctx context.Context, limit int) (outboxtable.Stats, error) {
 	s, err := q.Stats(ctx)
 	for _, n := range []*int64{&s.Waiting, &s.Scheduled, &s.Retrying, &s.Dead, &s.HeldKeys} {
 		*n = min(*n, int64(limit))
@@ -75,10 +75,10 @@ func (q *outboxQueue) StatsUpTo(ctx context.Context, limit int) (outbox.Stats, e
 	return s, err
 }
 
-func (q *outboxQueue) Retry(ctx context.Context, position int64, by yekbar.Actor) error {
-	return q.change(ctx, audit.OutboxRetry, position, by, func(o *outboxTables, row *outboxRow, _ *yekbar.AuditEntry) error {
-		due := row.State == outbox.Waiting && !row.scheduled()
-		row.State = outbox.Waiting
+func (q *outboxQueue) Retry(ctx context.Context, position int64, version yekbar.Version, by yekbar.Actor) error {
+	return q.change(ctx, audit.OutboxRetry, position, version, by, func(o *outboxTables, row *outboxRow, _ *yekbar.AuditEntry) error {
+		due := row.State == outboxtable.Waiting && !row.scheduled()
+		row.State = outboxtable.Waiting
 		row.Attempts = 0
 		row.Errors = nil
 		row.Due = time.Time{}
@@ -94,8 +94,8 @@ func (q *outboxQueue) Retry(ctx context.Context, position int64, by yekbar.Actor
 	})
 }
 
-func (q *outboxQueue) Discard(ctx context.Context, position int64, by yekbar.Actor) error {
-	return q.change(ctx, audit.OutboxDiscard, position, by, func(o *outboxTables, row *outboxRow, e *yekbar.AuditEntry) error {
+func (q *outboxQueue) Discard(ctx context.Context, position int64, version yekbar.Version, by yekbar.Actor) error {
+	return q.change(ctx, audit.OutboxDiscard, position, version, by, func(o *outboxTables, row *outboxRow, e *yekbar.AuditEntry) error {
 		if err := heldcopy.Keep(e, &yekbar.HeldMessage{MessageID: row.Message.ID, Message: row.Message, Fingerprint: row.Message.Fingerprint()}); err != nil {
 			return err
 		}
@@ -105,7 +105,7 @@ func (q *outboxQueue) Discard(ctx context.Context, position int64, by yekbar.Act
 	})
 }
 
-// Restore implements outbox.RestoreQueue.
+// Restore implements outboxtable.Queue.
 func (q *outboxQueue) Restore(ctx context.Context, messageID string, by yekbar.Actor) error {
 	if err := by.Validate(); err != nil {
 		return err
@@ -127,10 +127,10 @@ func (q *outboxQueue) Restore(ctx context.Context, messageID string, by yekbar.A
 			return err
 		}
 		o.last++
-		o.insert([]*outboxRow{{Row: outbox.Row{
-			Position: o.last, Lane: outbox.Lane{Number: outbox.LaneOf(&h.Message)}, Message: h.Message, State: outbox.Waiting, AddedAt: q.now(),
+		o.insert([]*outboxRow{{Row: outboxtable.Row{
+			Position: o.last, Lane: outboxtable.Lane{Number: outboxtable.LaneOf(&h.Message)}, Message: h.Message, State: outboxtable.Waiting, AddedAt: q.now(),
 		}}}, q.now())
-		(*Store)(q).log(yekbar.AuditEntry{Action: audit.OutboxRestore, MessageID: messageID, By: by})
+		(*backend)(q).log(yekbar.AuditEntry{Action: audit.OutboxRestore, MessageID: messageID, By: by})
 		q.outbox.bell.Ring()
 		return nil
 	}
@@ -138,7 +138,7 @@ func (q *outboxQueue) Restore(ctx context.Context, messageID string, by yekbar.A
 }
 
 // change changes a row that was not sent, and records that in the audit log.
-func (q *outboxQueue) change(ctx context.Context, action string, position int64, by yekbar.Actor, fn func(*outboxTables, *outboxRow, *yekbar.AuditEntry) error) error {
+func (q *outboxQueue) change(ctx context.Context, action string, position int64, version yekbar.Version, by yekbar.Actor, fn func(*outboxTables, *outboxRow, *yekbar.AuditEntry) error) error {
 	if err := by.Validate(); err != nil {
 		return err
 	}
@@ -148,17 +148,17 @@ func (q *outboxQueue) change(ctx context.Context, action string, position int64,
 	}
 	defer q.mu.Unlock()
 	row := o.rows[position]
-	if row == nil || row.State == outbox.Sent {
-		return fmt.Errorf("memstore: position %d: %w", position, outbox.ErrNoRow)
+	if row == nil || row.State == outboxtable.Sent {
+		return fmt.Errorf("memstore: position %d: %w", position, outboxtable.ErrNoRow)
 	}
-	if want := storage.WantedVersion(ctx); want != "" && want != row.Version() {
+	if version != storage.AnyVersion && version != row.Version() {
 		return fmt.Errorf("memstore: position %d: %w", position, yekbar.ErrChanged)
 	}
 	e := yekbar.AuditEntry{Action: action, MessageID: row.Message.ID, By: by}
 	if err := fn(o, row, &e); err != nil {
 		return err
 	}
-	(*Store)(q).log(e)
+	(*backend)(q).log(e)
 	q.outbox.bell.Ring()
 	return nil
 }

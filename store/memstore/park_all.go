@@ -11,7 +11,7 @@ import (
 
 // ParkAll is for Yekbar's workers. It parks those of a consumer's messages that have no claim, all
 // at once, and returns the old claims of the others. wait limits the wait for copies in flight.
-func (s *Store) ParkAll(ctx context.Context, messages []*yekbar.HeldMessage, wait time.Duration) ([]yekbar.Claimed, error) {
+func (s *backend) ParkAll(ctx context.Context, messages []*yekbar.HeldMessage, wait time.Duration) ([]yekbar.Claimed, error) {
 	timeout := time.NewTimer(wait)
 	defer timeout.Stop()
 
@@ -33,7 +33,7 @@ func (s *Store) ParkAll(ctx context.Context, messages []*yekbar.HeldMessage, wai
 
 // parkIfLanded does the work of ParkAll. If a message is in flight, it returns a channel to wait
 // for instead.
-func (s *Store) parkIfLanded(messages []*yekbar.HeldMessage) (claimed []yekbar.Claimed, landed <-chan struct{}, err error) {
+func (s *backend) parkIfLanded(messages []*yekbar.HeldMessage) (claimed []yekbar.Claimed, landed <-chan struct{}, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 

@@ -8,26 +8,24 @@ import (
 	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-var _ storage.RateStore = (*Store)(nil)
-
-// ReadRate implements storage.RateStore.
-func (s *Store) ReadRate(ctx context.Context, consumer string) (rate storage.EffectRate, err error) {
+// ReadRate implements storage.Backend.
+func (s *backend) ReadRate(ctx context.Context, consumer string) (rate storage.EffectRate, err error) {
 	err = s.withRate(ctx, consumer, func(r *storage.EffectRate) { rate = *r })
 	return rate, err
 }
 
-// TakeTurn implements storage.RateStore.
-func (s *Store) TakeTurn(ctx context.Context, consumer string, interval, within time.Duration) (wait time.Duration, taken bool, err error) {
+// TakeTurn implements storage.Backend.
+func (s *backend) TakeTurn(ctx context.Context, consumer string, interval, within time.Duration) (wait time.Duration, taken bool, err error) {
 	err = s.withRate(ctx, consumer, func(r *storage.EffectRate) { wait, taken = r.Take(interval, within) })
 	return wait, taken, err
 }
 
-// PauseCalls implements storage.RateStore.
-func (s *Store) PauseCalls(ctx context.Context, consumer string, d time.Duration) error {
+// PauseCalls implements storage.Backend.
+func (s *backend) PauseCalls(ctx context.Context, consumer string, d time.Duration) error {
 	return s.withRate(ctx, consumer, func(r *storage.EffectRate) { r.PausedUntil = r.Now.Add(max(d, r.Pause())) })
 }
 
-func (s *Store) withRate(ctx context.Context, consumer string, fn func(*storage.EffectRate)) error {
+func (s *backend) withRate(ctx context.Context, consumer string, fn func(*storage.EffectRate)) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("memstore: the rate limit of effect %q: %w", consumer, err)
 	}

@@ -9,7 +9,7 @@ import (
 
 // AssumeCalledSince is for yekbar recover. It records that the call of a held effect may
 // have begun at any time from since until now, unless the effect has an answer.
-func (s *Store) AssumeCalledSince(ctx context.Context, consumer, messageID string, since time.Time) error {
+func (s *backend) AssumeCalledSince(ctx context.Context, consumer, messageID string, since time.Time) error {
 	k := claimKey{consumer, messageID}
 	return s.whenLanded(ctx, "assume the call of", k, func() error {
 		if _, held := s.held[k]; held {
@@ -23,7 +23,7 @@ func (s *Store) AssumeCalledSince(ctx context.Context, consumer, messageID strin
 
 // PauseRelays is for yekbar pause --all. It takes all lanes of the outbox from the relays,
 // or frees them again. A running relay notices that when it renews its lease.
-func (s *Store) PauseRelays(ctx context.Context, paused bool) error {
+func (s *backend) PauseRelays(ctx context.Context, paused bool) error {
 	q := (*outboxQueue)(s)
 	if !paused {
 		return q.Leave(ctx, recovery.NoRelay)

@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/records/displaced"
 	"github.com/yekbar-go/yekbar/internal/records/prune"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -20,7 +21,7 @@ import (
 type consumerRow struct {
 	subscription string
 	renamedTo    string // "" unless this is a former name
-	moveWaits    bool   // see yekbar.Registration.PauseFirst
+	moveWaits    bool   // see storage.Registration.PauseFirst
 	settings     string
 	pruning      schema.Pruning
 	pass         prune.Pass
@@ -31,15 +32,15 @@ type consumerRow struct {
 }
 
 // consumer returns a consumer's row, or a new one. The caller holds the lock.
-func (s *Store) consumer(name string) consumerRow {
+func (s *backend) consumer(name string) consumerRow {
 	if c, ok := s.consumers[name]; ok {
 		return c
 	}
 	return consumerRow{pruning: schema.Pruning{FirstSeen: s.now()}}
 }
 
-// Register implements yekbar.RegistryStore.
-func (s *Store) Register(ctx context.Context, r yekbar.Registration) error {
+// Register implements storage.Backend.
+func (s *backend) Register(ctx context.Context, r storage.Registration) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("memstore: register consumer %q: %w", r.Consumer, err)
 	}
@@ -72,7 +73,7 @@ func (s *Store) Register(ctx context.Context, r yekbar.Registration) error {
 }
 
 // finishRenames moves the rows of all former names.
-func (s *Store) finishRenames(r yekbar.Registration) error {
+func (s *backend) finishRenames(r storage.Registration) error {
 	for _, former := range slices.Sorted(maps.Keys(s.consumers)) {
 		f := s.consumers[former]
 		if f.renamedTo != r.Consumer {
@@ -94,7 +95,7 @@ func (s *Store) finishRenames(r yekbar.Registration) error {
 	return nil
 }
 
-func (s *Store) hasOpenClaims(consumer string) bool {
+func (s *backend) hasOpenClaims(consumer string) bool {
 	for k := range s.flying {
 		if k.consumer == consumer {
 			return true
@@ -104,8 +105,8 @@ func (s *Store) hasOpenClaims(consumer string) bool {
 }
 
 // moveAll moves the rows of a former name to the new one, by the rules of
-// yekbar.RegistryStore.
-func (s *Store) moveAll(former, name string) {
+// storage.Backend.
+func (s *backend) moveAll(former, name string) {
 	var conflicts []*yekbar.HeldMessage
 	displace := func(lost claimKey, kept claim) {
 		h, ok := s.held[lost]
@@ -163,7 +164,7 @@ func (s *Store) moveAll(former, name string) {
 }
 
 // holdConflicts stores the dead letters whose IDs have no claim yet. Each keeps its position.
-func (s *Store) holdConflicts(conflicts []*yekbar.HeldMessage) {
+func (s *backend) holdConflicts(conflicts []*yekbar.HeldMessage) {
 	for _, h := range conflicts {
 		k := claimKey{h.Consumer, h.MessageID}
 		if _, claimed := s.claims[k]; claimed {
@@ -175,7 +176,7 @@ func (s *Store) holdConflicts(conflicts []*yekbar.HeldMessage) {
 	}
 }
 
-func (s *Store) movePositions(former, name string) {
+func (s *backend) movePositions(former, name string) {
 	positions := maps.Clone(s.positions[former])
 	if positions == nil {
 		positions = map[string]string{}
@@ -187,7 +188,7 @@ func (s *Store) movePositions(former, name string) {
 
 // rename marks a former name. It returns c, the new name's row, with what the former
 // name's row adds to it.
-func (s *Store) rename(former string, r yekbar.Registration, c consumerRow) consumerRow {
+func (s *backend) rename(former string, r storage.Registration, c consumerRow) consumerRow {
 	f, name := s.consumer(former), r.Consumer
 	f.moveWaits = r.PauseFirst && (f.subscription != "" || !f.pruning.CalledAt.IsZero()) // else no worker has used it
 	c.pruning = c.pruning.Merge(f.pruning)
@@ -209,8 +210,8 @@ func (s *Store) rename(former string, r yekbar.Registration, c consumerRow) cons
 	return c
 }
 
-// ConfirmSubscription implements yekbar.RegistryStore.
-func (s *Store) ConfirmSubscription(_ context.Context, consumer, subscription string, by yekbar.Actor) error {
+// ConfirmSubscription implements storage.Backend.
+func (s *backend) ConfirmSubscription(_ context.Context, consumer, subscription string, by yekbar.Actor) error {
 	if err := by.Validate(); err != nil {
 		return err
 	}
@@ -223,8 +224,8 @@ func (s *Store) ConfirmSubscription(_ context.Context, consumer, subscription st
 	return nil
 }
 
-// SavePositions implements yekbar.PositionStore.
-func (s *Store) SavePositions(_ context.Context, consumer string, positions map[string]string) error {
+// SavePositions implements storage.Backend.
+func (s *backend) SavePositions(_ context.Context, consumer string, positions map[string]string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.positions[consumer] == nil {
@@ -237,8 +238,8 @@ func (s *Store) SavePositions(_ context.Context, consumer string, positions map[
 	return nil
 }
 
-// Positions implements yekbar.PositionStore.
-func (s *Store) Positions(_ context.Context, consumer string) (map[string]string, error) {
+// Positions implements storage.Backend.
+func (s *backend) Positions(_ context.Context, consumer string) (map[string]string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return maps.Clone(s.positions[consumer]), nil

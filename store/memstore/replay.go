@@ -13,8 +13,6 @@ import (
 	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-var _ storage.ReplayStore = (*Store)(nil)
-
 // A batch is the first entry of a bulk replay in the audit log, and its End.
 type batch struct {
 	first yekbar.AuditEntry
@@ -27,7 +25,7 @@ func mark(batch string) yekbar.Version { return yekbar.Version(replays.Mark(batc
 
 // findBatch returns a batch, and the present name of its consumer. Like all unexported
 // methods in this file, it needs the lock.
-func (s *Store) findBatch(id string) (b batch, consumer string, found bool) {
+func (s *backend) findBatch(id string) (b batch, consumer string, found bool) {
 	i := slices.IndexFunc(s.batches, func(b batch) bool { return b.first.Batch == id })
 	if i < 0 {
 		return batch{}, "", false
@@ -35,12 +33,12 @@ func (s *Store) findBatch(id string) (b batch, consumer string, found bool) {
 	return s.batches[i], s.presentName(s.batches[i].first.Consumer), true
 }
 
-func (s *Store) presentName(consumer string) string {
+func (s *backend) presentName(consumer string) string {
 	return cmp.Or(s.consumers[consumer].renamedTo, consumer)
 }
 
 // entriesOf returns the entries of a batch by message ID, and its last entry.
-func (s *Store) entriesOf(b batch) (all map[string]*yekbar.AuditEntry, last *yekbar.AuditEntry) {
+func (s *backend) entriesOf(b batch) (all map[string]*yekbar.AuditEntry, last *yekbar.AuditEntry) {
 	all = map[string]*yekbar.AuditEntry{}
 	for i := s.auditIndex(b.first.ID); i < int64(len(s.audit)); i++ {
 		if e := &s.audit[i]; e.Batch == b.first.Batch {
@@ -50,8 +48,8 @@ func (s *Store) entriesOf(b batch) (all map[string]*yekbar.AuditEntry, last *yek
 	return all, last
 }
 
-// ReplayMany implements storage.ReplayStore.
-func (s *Store) ReplayMany(ctx context.Context, r storage.BulkReplay, by yekbar.Actor) (replayed []string, err error) {
+// ReplayMany implements storage.Backend.
+func (s *backend) ReplayMany(ctx context.Context, r storage.BulkReplay, by yekbar.Actor) (replayed []string, err error) {
 	failed := func(err error) error {
 		return fmt.Errorf("memstore: replay batch %q of consumer %q: %w", r.Batch, r.Consumer, err)
 	}
@@ -102,25 +100,8 @@ func oldestFirst(hs []yekbar.HeldMessage) (ids []string) {
 	return ids
 }
 
-// Untried implements storage.ReplayStore.
-func (s *Store) Untried(ctx context.Context, batch string) ([]string, error) {
-	if err := ctx.Err(); err != nil {
-		return nil, fmt.Errorf("memstore: list the untried messages of batch %q: %w", batch, err)
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	var untried []yekbar.HeldMessage
-	want := mark(batch)
-	for _, h := range s.held {
-		if h.Version == want {
-			untried = append(untried, h)
-		}
-	}
-	return oldestFirst(untried), nil
-}
-
-// StopReplay implements storage.ReplayStore.
-func (s *Store) StopReplay(ctx context.Context, batch string, messageIDs []string, by yekbar.Actor) (stopped []string, err error) {
+// StopReplay implements storage.Backend.
+func (s *backend) StopReplay(ctx context.Context, batch string, messageIDs []string, by yekbar.Actor) (stopped []string, err error) {
 	if err := errorsOf(ctx, by); err != nil {
 		return nil, fmt.Errorf("memstore: stop batch %q: %w", batch, err)
 	}
@@ -151,8 +132,8 @@ func (s *Store) StopReplay(ctx context.Context, batch string, messageIDs []strin
 	return stopped, nil
 }
 
-// Replays implements storage.ReplayStore.
-func (s *Store) Replays(ctx context.Context, f storage.ReplayFilter) (all []storage.ReplayProgress, err error) {
+// Replays implements storage.Backend.
+func (s *backend) Replays(ctx context.Context, f storage.ReplayFilter) (all []storage.ReplayProgress, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("memstore: read the progress of replays: %w", err)
 	}
@@ -166,7 +147,7 @@ func (s *Store) Replays(ctx context.Context, f storage.ReplayFilter) (all []stor
 	return all, nil
 }
 
-func (s *Store) progress(b batch) storage.ReplayProgress {
+func (s *backend) progress(b batch) storage.ReplayProgress {
 	p := storage.ReplayProgress{First: b.first, Consumer: s.presentName(b.first.Consumer), End: b.end}
 	p.First.Errors = slices.Clone(p.First.Errors)
 	endings := map[string]string{} // by message ID

@@ -10,7 +10,7 @@ import (
 
 // Reset does the work of yekbartest.Reset: it removes all that Yekbar has stored, and keeps the
 // keys and values of handlers. The audit log gets one entry with this actor.
-func (s *Store) Reset(by yekbar.Actor) {
+func (s *backend) Reset(by yekbar.Actor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -45,4 +45,4 @@ func (s *Store) Reset(by yekbar.Actor) {
 
 // auditIndex returns where the entry with this ID is in s.audit. It is negative for an entry
 // that Reset has removed.
-func (s *Store) auditIndex(id int64) int64 { return id - s.auditRemoved - 1 }
+func (s *backend) auditIndex(id int64) int64 { return id - s.auditRemoved - 1 }

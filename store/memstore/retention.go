@@ -8,23 +8,24 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-// Watermark implements yekbar.RetentionStore.
-func (s *Store) Watermark(ctx context.Context, consumer string, retention time.Duration) (yekbar.Window, error) {
+// Watermark implements storage.Backend.
+func (s *backend) Watermark(ctx context.Context, consumer string, retention time.Duration) (storage.Window, error) {
 	if err := ctx.Err(); err != nil {
-		return yekbar.Window{}, fmt.Errorf("memstore: read the watermark of consumer %q: %w", consumer, err)
+		return storage.Window{}, fmt.Errorf("memstore: read the watermark of consumer %q: %w", consumer, err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now, c := s.now(), s.consumer(consumer)
 	c.pruning = c.pruning.Advance(now, retention)
 	s.consumers[consumer] = c
-	return yekbar.Window{Watermark: c.pruning.Watermark, Now: now}, nil
+	return storage.Window{Watermark: c.pruning.Watermark, Now: now}, nil
 }
 
-// Prune implements yekbar.RetentionStore.
-func (s *Store) Prune(ctx context.Context, consumer string, limit int) (deleted int, more bool, err error) {
+// Prune implements storage.Backend.
+func (s *backend) Prune(ctx context.Context, consumer string, limit int) (deleted int, more bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return 0, false, fmt.Errorf("memstore: prune consumer %q: %w", consumer, err)
 	}
@@ -59,7 +60,7 @@ func (s *Store) Prune(ctx context.Context, consumer string, limit int) (deleted 
 
 // PruneRests reports whether a worker can leave out its call of Prune. That is so after a pass
 // through the claims, until the watermark has moved by a thirtieth of the retention.
-func (s *Store) PruneRests(ctx context.Context, consumer string, retention time.Duration) (bool, error) {
+func (s *backend) PruneRests(ctx context.Context, consumer string, retention time.Duration) (bool, error) {
 	if err := ctx.Err(); err != nil {
 		return false, fmt.Errorf("memstore: read how far consumer %q is pruned: %w", consumer, err)
 	}

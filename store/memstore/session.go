@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/run/sessions"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
 
 // Bind implements yekbar.Store.
-func (s *Store) Bind(tx *Tx) (yekbar.Session, error) {
+func (s *backend) Bind(tx *Tx) (yekbar.Session, error) {
 	if tx == nil || tx.s != s {
 		return nil, errors.New("memstore: Bind: the transaction is not one of this store")
 	}
@@ -22,8 +22,6 @@ func (s *Store) Bind(tx *Tx) (yekbar.Session, error) {
 
 // A session writes Yekbar's rows in an open transaction.
 type session struct{ t *Tx }
-
-var _ sessions.UseWatcher = session{}
 
 func (s session) Claim(ctx context.Context, c yekbar.Claim) (yekbar.Claimed, error) {
 	return s.t.claim(ctx, c)
@@ -44,14 +42,14 @@ func (s session) SetResult(_ context.Context, c yekbar.Claim, result []byte) err
 	}
 
 	own.result = slices.Clone(result)
-	if bytes.HasPrefix(result, []byte(yekbar.IgnoredResult)) {
+	if bytes.HasPrefix(result, []byte(messageids.Ignored)) {
 		own.envelope = nil
 	}
 	t.claims[k] = own
 	return nil
 }
 
-// Undoable implements yekbar.UndoSession. It undoes the claim only if fn has not
+// Undoable implements storage.UndoSession. It undoes the claim only if fn has not
 // used the transaction.
 func (s session) Undoable(_ context.Context, c yekbar.Claim, fn func() error) (undone bool, err error) {
 	t := s.t
@@ -77,7 +75,7 @@ func (s session) Undoable(_ context.Context, c yekbar.Claim, fn func() error) (u
 	return true, err
 }
 
-// WatchUse implements sessions.UseWatcher.
+// WatchUse implements storage.Session.
 func (s session) WatchUse() func() bool {
 	before := s.t.usesSoFar()
 	return func() bool { return s.t.usesSoFar() != before }

@@ -8,10 +8,10 @@ import (
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 )
 
-var _ settings.Store = (*Store)(nil)
+var _ settings.Store = (*backend)(nil)
 
 // ReadSettings is for Yekbar's own packages. It returns the consumers' stored settings.
-func (s *Store) ReadSettings(context.Context) (map[string]settings.Settings, time.Time, error) {
+func (s *backend) ReadSettings(context.Context) (map[string]settings.Settings, time.Time, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := map[string]settings.Settings{}
@@ -24,7 +24,7 @@ func (s *Store) ReadSettings(context.Context) (map[string]settings.Settings, tim
 }
 
 // ChangeSettings is for Yekbar's own packages. It changes what a consumer's row remembers.
-func (s *Store) ChangeSettings(_ context.Context, consumer string, change settings.ChangeFunc) (err error) {
+func (s *backend) ChangeSettings(_ context.Context, consumer string, change settings.ChangeFunc) (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.consumer(consumer)
@@ -37,7 +37,7 @@ func (s *Store) ChangeSettings(_ context.Context, consumer string, change settin
 
 // HasClaims is for Yekbar's own packages. It reports whether a consumer has applied a message
 // since a time. For the zero time, a claim in any state counts.
-func (s *Store) HasClaims(_ context.Context, consumer string, since time.Time) (bool, error) {
+func (s *backend) HasClaims(_ context.Context, consumer string, since time.Time) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for k, c := range s.claims {

@@ -14,7 +14,7 @@ import (
 // another ID, because a running handler had the claim own. If that claim doesn't exist now, the
 // stand-in becomes the parked message. Otherwise it is deleted, unless conflict returns an error for
 // the stored claim.
-func (s *Store) EndStandIn(ctx context.Context, standInID string, own yekbar.Claim, conflict func(yekbar.Claimed) error) error {
+func (s *backend) EndStandIn(ctx context.Context, standInID string, own yekbar.Claim, conflict func(yekbar.Claimed) error) error {
 	timeout := time.NewTimer(own.Wait)
 	defer timeout.Stop()
 
@@ -39,7 +39,7 @@ func (s *Store) EndStandIn(ctx context.Context, standInID string, own yekbar.Cla
 
 // endStandInIfLanded does the work of EndStandIn. If one of the two claims is in flight, it returns
 // a channel to wait for instead.
-func (s *Store) endStandInIfLanded(standInID string, own yekbar.Claim, conflict func(yekbar.Claimed) error) (landed <-chan struct{}, err error) {
+func (s *backend) endStandInIfLanded(standInID string, own yekbar.Claim, conflict func(yekbar.Claimed) error) (landed <-chan struct{}, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/internal/memfixture"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/store/storetest"
@@ -21,7 +23,7 @@ func TestStore(t *testing.T) {
 }
 
 func Example() {
-	store := memstore.New()
+	store := memtest.New()
 	consumer, err := yekbar.NewConsumer("inventory", store, func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
 		last, _ := tx.Get("orders")
 		return tx.Put("orders", append(last, m.Payload...))
@@ -47,7 +49,7 @@ func claimOf(id string) yekbar.Claim {
 	return yekbar.Claim{Consumer: "c", MessageID: id, Fingerprint: []byte("f")}
 }
 
-func begin(t *testing.T, s *memstore.Store) (*memstore.Tx, yekbar.Session) {
+func begin(t *testing.T, s *memtest.Store) (*memstore.Tx, yekbar.Session) {
 	t.Helper()
 	tx, err := s.Begin(t.Context())
 	if err != nil {
@@ -63,7 +65,7 @@ func begin(t *testing.T, s *memstore.Store) (*memstore.Tx, yekbar.Session) {
 // RollbackTo gives up a claim that was made after its savepoint. An attempt
 // that waited for the claim then gets it.
 func TestClaimGivenUpAtSavepoint(t *testing.T) {
-	s := memstore.New()
+	s := memtest.New()
 	tx, session := begin(t, s)
 	if err := tx.Savepoint("sp"); err != nil {
 		t.Fatal(err)
@@ -98,7 +100,7 @@ func TestClaimGivenUpAtSavepoint(t *testing.T) {
 // Of two transactions that read the same key and write it, the second can't
 // commit.
 func TestLostUpdateIsRefused(t *testing.T) {
-	s := memstore.New()
+	s := memtest.New()
 	a, _ := begin(t, s)
 	b, _ := begin(t, s)
 	for _, tx := range []*memstore.Tx{a, b} {
@@ -120,11 +122,11 @@ func TestLostUpdateIsRefused(t *testing.T) {
 // A session refuses a transaction of another store, and a result without a
 // claim. After such a failure the transaction can't commit.
 func TestSessionRefuses(t *testing.T) {
-	s := memstore.New()
+	s := memtest.New()
 	if _, err := s.Bind(nil); err == nil {
 		t.Error("Bind(nil)")
 	}
-	foreign, _ := begin(t, memstore.New())
+	foreign, _ := begin(t, memtest.New())
 	if _, err := s.Bind(foreign); err == nil {
 		t.Error("Bind of another store's transaction")
 	}
@@ -154,13 +156,13 @@ func TestSessionRefuses(t *testing.T) {
 // The store keeps a copy of a held message with all its fields, until it is
 // applied.
 func TestHeldIsKeptWhole(t *testing.T) {
-	s := memstore.New()
+	s := memtest.New()
 	h := &yekbar.HeldMessage{
 		Consumer: "c", MessageID: "m", State: yekbar.StateParked, Reason: yekbar.ReasonPermanent, Fingerprint: []byte("f"),
 		Raw: []byte("raw"), Errors: []string{"e"}, Attempts: 1,
 		Message: yekbar.Message{ID: "m", Header: yekbar.Header{{Name: "h", Value: []byte("v")}}, Payload: []byte("p")},
 	}
-	if ok, err := s.Hold(t.Context(), h); err != nil || !ok {
+	if ok, err := s.Hold(t.Context(), h, storage.AnyVersion); err != nil || !ok {
 		t.Fatal(ok, err)
 	}
 	h.Raw[0], h.Errors[0], h.Message.Payload[0], h.Message.Header[0].Value[0], h.Fingerprint[0] = 'x', "x", 'x', 'x', 'x'
@@ -186,7 +188,7 @@ func TestHeldIsKeptWhole(t *testing.T) {
 	}
 }
 
-func heldBy(t *testing.T, s *memstore.Store) (all []*yekbar.HeldMessage) {
+func heldBy(t *testing.T, s *memtest.Store) (all []*yekbar.HeldMessage) {
 	t.Helper()
 	for h, err := range s.Held(t.Context(), yekbar.HeldFilter{}) {
 		if err != nil {
@@ -201,14 +203,14 @@ func heldBy(t *testing.T, s *memstore.Store) (all []*yekbar.HeldMessage) {
 func TestAwaitWaitersEnds(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := memstore.New().AwaitWaiters(ctx, 1); !errors.Is(err, context.Canceled) {
+	if err := memtest.New().AwaitWaiters(ctx, 1); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
 }
 
 // Others don't see the claim of an attempt before its COMMIT.
 func TestClaimOfAnAttemptInFlight(t *testing.T) {
-	s := memstore.New()
+	s := memtest.New()
 	_, err := s.Attempt(t.Context(), []yekbar.Claim{claimOf("m")}, func(ctx context.Context, _ *memstore.Tx, _ []int) error {
 		if got, err := s.Claim(ctx, "c", "m"); err == nil {
 			t.Errorf("a claim in flight is seen: %+v", got)

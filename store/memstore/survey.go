@@ -13,10 +13,8 @@ import (
 	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-var _ storage.Surveyor = (*Store)(nil)
-
-// ListConsumers implements storage.Surveyor.
-func (s *Store) ListConsumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {
+// ListConsumers implements storage.Backend.
+func (s *backend) ListConsumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {
 	all, err := s.Consumers(ctx)
 	for i := range all {
 		c := &all[i]
@@ -28,8 +26,8 @@ func (s *Store) ListConsumers(ctx context.Context) ([]yekbar.ConsumerStatus, err
 	return all, err
 }
 
-// Tally implements storage.Surveyor.
-func (s *Store) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (storage.Tally, error) {
+// Tally implements storage.Backend.
+func (s *backend) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (storage.Tally, error) {
 	limit := f.Limit
 	f.Limit = 0
 	var all []*storage.Head
@@ -53,8 +51,8 @@ func (s *Store) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (sto
 	return t, nil
 }
 
-// Heads implements storage.Surveyor.
-func (s *Store) Heads(ctx context.Context, f storage.HeadFilter) iter.Seq2[*storage.Head, error] {
+// Heads implements storage.Backend.
+func (s *backend) Heads(ctx context.Context, f storage.HeadFilter) iter.Seq2[*storage.Head, error] {
 	return listHeld(ctx, s, f, func(h yekbar.HeldMessage) *storage.Head {
 		head := &storage.Head{HeldMessage: h, PayloadBytes: len(h.Message.Payload)}
 		head.Message = yekbar.Message{Topic: h.Message.Topic, OrderingKey: h.Message.OrderingKey}
@@ -80,8 +78,8 @@ func (s *Store) Heads(ctx context.Context, f storage.HeadFilter) iter.Seq2[*stor
 	})
 }
 
-// Discarded implements storage.Surveyor.
-func (s *Store) Discarded(_ context.Context, consumer string, limit int) (hs []*storage.Head, err error) {
+// Discarded implements storage.Backend.
+func (s *backend) Discarded(_ context.Context, consumer string, limit int) (hs []*storage.Head, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	seen := map[string]bool{} // the newest entry of a message decides

@@ -15,14 +15,14 @@ import (
 
 // Trail is for Yekbar's own tools, which read a message's story with it. Its result can
 // change with each release.
-func (s *Store) Trail() trail.Reader { return trailReader{s} }
+func (s *backend) Trail() trail.Reader { return trailReader{s} }
 
 // link adds a link to the transaction. The caller holds the lock.
 func (t *Tx) link(l schema.Link, position int64) {
 	t.links = append(t.links, trail.Link{Link: l, At: t.s.now(), Position: position})
 }
 
-type trailReader struct{ s *Store }
+type trailReader struct{ s *backend }
 
 func (r trailReader) Consumers(ctx context.Context) ([]trail.Consumer, error) {
 	statuses, err := r.s.Consumers(ctx)

@@ -9,10 +9,6 @@ import (
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
-var _ trail.BatchReader = trailReader{}
-
-func (r trailReader) StandsFor(store any) bool { return store == r.s }
-
 func (r trailReader) Claims(_ context.Context, keys []trail.ClaimKey) (map[trail.ClaimKey]trail.Claim, error) {
 	r.s.mu.Lock()
 	defer r.s.mu.Unlock()

@@ -8,18 +8,18 @@ import (
 
 // Later moves the store's clock forward. A test can so reach the end of a delay,
 // a lease or a retention without waiting.
-func (s *Store) Later(d time.Duration) {
+func (s *backend) Later(d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ahead += d
 }
 
 // now returns the time by the store's clock. The caller holds the lock.
-func (s *Store) now() time.Time { return time.Now().UTC().Add(s.ahead) }
+func (s *backend) now() time.Time { return time.Now().UTC().Add(s.ahead) }
 
 // AwaitWaiters returns when n calls are waiting for a claim in flight. A test can
 // so make sure that they wait before it goes on.
-func (s *Store) AwaitWaiters(ctx context.Context, n int) error {
+func (s *backend) AwaitWaiters(ctx context.Context, n int) error {
 	for {
 		s.mu.Lock()
 		waiters, changed := s.waiters, s.waitersChanged
@@ -37,7 +37,7 @@ func (s *Store) AwaitWaiters(ctx context.Context, n int) error {
 
 // await waits until a flight has landed. It returns false if timeout came first.
 // A nil timeout never comes.
-func (s *Store) await(ctx context.Context, landed <-chan struct{}, timeout <-chan time.Time) (bool, error) {
+func (s *backend) await(ctx context.Context, landed <-chan struct{}, timeout <-chan time.Time) (bool, error) {
 	s.countWaiters(1)
 	defer s.countWaiters(-1)
 	select {
@@ -50,7 +50,7 @@ func (s *Store) await(ctx context.Context, landed <-chan struct{}, timeout <-cha
 	}
 }
 
-func (s *Store) countWaiters(change int) {
+func (s *backend) countWaiters(change int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.waiters += change

@@ -15,8 +15,8 @@ import (
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
-// Check implements yekbar.Checker. Calls at the same moment share one check.
-func (s *Store) Check(ctx context.Context) error {
+// Check implements storage.Backend. Calls at the same moment share one check.
+func (s *backend) Check(ctx context.Context) error {
 	if err := s.poolerCheck.do(ctx, s.checkPooler); err != nil {
 		return err
 	}
@@ -31,7 +31,7 @@ func environment(problem string) error {
 // prepared statements, and the pooler loses them. With transaction pooling, a
 // statement that was prepared on one server connection can be missing on the
 // next, or exist there already.
-func (s *Store) checkPooler(ctx context.Context) error {
+func (s *backend) checkPooler(ctx context.Context) error {
 	conn, err := s.pool.Acquire(ctx)
 	if err != nil {
 		return connectError(ctx, err)
@@ -41,7 +41,7 @@ func (s *Store) checkPooler(ctx context.Context) error {
 		return err
 	}
 
-	first, err := backend(ctx, conn)
+	first, err := serverProcess(ctx, conn)
 	if err != nil && !errors.Is(classify(err), yekbar.ErrUnavailable) && ctx.Err() == nil {
 		return nil // no PostgreSQL lacks this function; the other checks name the server
 	} else if err != nil {
@@ -70,7 +70,7 @@ func (s *Store) checkPooler(ctx context.Context) error {
 }
 
 // checkDateStyle refuses a session whose times pgx can't read. In two query modes it gets them as text.
-func (s *Store) checkDateStyle(conn *pgxpool.Conn) error {
+func (s *backend) checkDateStyle(conn *pgxpool.Conn) error {
 	getsText := s.mode == pgx.QueryExecModeExec || s.mode == simple
 	style := conn.Conn().PgConn().ParameterStatus("DateStyle")
 	if !getsText || style == "" || strings.HasPrefix(style, "ISO") {
@@ -82,14 +82,14 @@ func (s *Store) checkDateStyle(conn *pgxpool.Conn) error {
 // simple is the query mode of these checks, because it prepares nothing.
 const simple = pgx.QueryExecModeSimpleProtocol
 
-func backend(ctx context.Context, conn *pgxpool.Conn) (pid int64, err error) {
+func serverProcess(ctx context.Context, conn *pgxpool.Conn) (pid int64, err error) {
 	err = conn.QueryRow(ctx, "SELECT pg_backend_pid()::bigint", simple).Scan(&pid)
 	return pid, err
 }
 
 // secondBackend returns the backend of another connection. ok is false if none is
 // free within a second.
-func (s *Store) secondBackend(ctx context.Context) (pid int64, ok bool, err error) {
+func (s *backend) secondBackend(ctx context.Context) (pid int64, ok bool, err error) {
 	if s.pool.Config().MaxConns < 2 {
 		return 0, false, nil
 	}
@@ -103,7 +103,7 @@ func (s *Store) secondBackend(ctx context.Context) (pid int64, ok bool, err erro
 		return 0, false, connectError(ctx, err)
 	}
 	defer conn.Release()
-	pid, err = backend(ctx, conn)
+	pid, err = serverProcess(ctx, conn)
 	return pid, err == nil, statementError(ctx, "check for a pooler", err)
 }
 
@@ -112,7 +112,7 @@ const probeName = "yekbar_probe"
 // serverPreparedNames prepares a statement, and returns the names of all prepared
 // statements of the server connection. It does so in one transaction, which stays
 // on one server connection.
-func (s *Store) serverPreparedNames(ctx context.Context, conn *pgxpool.Conn) (names []string, err error) {
+func (s *backend) serverPreparedNames(ctx context.Context, conn *pgxpool.Conn) (names []string, err error) {
 	limit := schema.LimitIdleSQL(fmt.Sprintf("'%d'", schema.OwnIdleLimit.Milliseconds()))
 	tx, err := conn.BeginTx(ctx, pgx.TxOptions{BeginQuery: "BEGIN; SELECT " + limit})
 	if err != nil {

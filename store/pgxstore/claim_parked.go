@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // A parked message has a claim already, with the state "parked". To claim it again, a transaction
@@ -28,7 +29,7 @@ func (c *claimer) readDeleted(ctx context.Context, trip *roundTrip) error {
 
 	c.deleted = len(deleted) > 0 && c.claimed[0].Fresh
 	if c.deleted {
-		return c.claims[0].Version.Check(deleted[0])
+		return storage.CheckVersion(c.claims[0].Version, deleted[0])
 	}
 	return statementError(ctx, "read the held message", err)
 }

@@ -102,7 +102,7 @@
 //
 // Methods that are not called for each message are those of the package
 // sqlstore, over the same pool. These are the outbox's queue, and the methods of
-// yekbar.AttemptStore, OperatorStore, EffectOperator, RegistryStore,
+// storage.Backend, OperatorStore, EffectOperator, RegistryStore,
 // RetentionStore, PositionStore, Migrator and Checker. Their errors begin with
 // "sqlstore:". They need a goroutine of database/sql, which ends some time after
 // the Store is no longer used.

@@ -122,9 +122,9 @@ func (c *claimer) checkUnchanged() error {
 	return nil
 }
 
-// Claim implements yekbar.OperatorStore. It takes one round trip, because a
+// Claim implements storage.Backend. It takes one round trip, because a
 // Consumer calls it before each claim while it receives many duplicates.
-func (s *Store) Claim(ctx context.Context, consumer, messageID string) (yekbar.Claimed, error) {
+func (s *backend) Claim(ctx context.Context, consumer, messageID string) (yekbar.Claimed, error) {
 	// The claim of an unresolved transaction may stand for half a change. The caller must not
 	// take its message for a duplicate.
 	if s.unresolved.of(consumer, messageID) != 0 {

@@ -11,9 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
-var _ yekbar.EntitySession = (*session)(nil)
-
-// RaiseVersions implements yekbar.EntitySession, in one round trip.
+// RaiseVersions implements storage.Session, in one round trip.
 func (se *session) RaiseVersions(ctx context.Context, consumer string, es []yekbar.StoredEntity, wait time.Duration) (stored []yekbar.Entity, err error) {
 	restoreRole := se.ownRole(ctx)
 	defer restoreRole()
@@ -35,7 +33,7 @@ func (se *session) RaiseVersions(ctx context.Context, consumer string, es []yekb
 	return stored, statementError(ctx, "raise the versions of entities", err)
 }
 
-// Record implements yekbar.EntitySession. In a handler's transaction the statement travels
+// Record implements storage.Session. In a handler's transaction the statement travels
 // with COMMIT.
 func (se *session) Record(ctx context.Context, e yekbar.AuditEntry) error {
 	restoreRole := se.ownRole(ctx)

@@ -41,7 +41,7 @@ func TestClassify(t *testing.T) {
 }
 
 func TestOnlyTheClaimsKeyMeansDuplicate(t *testing.T) {
-	s := New(nil, Config{})
+	s := New(nil, Config{}).backend
 	own := pgconn.PgError{Code: "23505", SchemaName: "yekbar", TableName: "processed_messages", ConstraintName: "processed_messages_pkey"}
 	if !s.isClaimKey(&own) {
 		t.Error("a violation of the claims' key is not recognised")

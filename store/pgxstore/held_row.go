@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -135,7 +136,7 @@ func scanHeldAfter(rows pgx.CollectableRow, first ...any) (*yekbar.HeldMessage, 
 		return nil, fmt.Errorf("message %q: %w", h.MessageID, err)
 	}
 
-	h.Version = h.ContentVersion()
+	h.Version = storage.ContentVersion(h)
 	return h, nil
 }
 

@@ -21,7 +21,7 @@ const announceTimeout = 5 * time.Second
 
 // wake wakes relays and effects after a COMMIT. Other processes get one NOTIFY at a time:
 // commits that come meanwhile share the next one.
-func (s *Store) wake(list wakeList) {
+func (s *backend) wake(list wakeList) {
 	if list.isEmpty() {
 		return
 	}
@@ -63,7 +63,7 @@ func (a *announcer) take() wakeList {
 	return list
 }
 
-func (s *Store) announce(list wakeList) {
+func (s *backend) announce(list wakeList) {
 	ctx, cancel := context.WithTimeout(context.Background(), announceTimeout)
 	defer cancel()
 	// The transaction is committed, so that an error can't be returned. Relays
@@ -73,7 +73,7 @@ func (s *Store) announce(list wakeList) {
 
 // channel returns the name of the schema's channel: one database may have several
 // schemas. It is a hash, because PostgreSQL allows 63 bytes.
-func (s *Store) channel() string {
+func (s *backend) channel() string {
 	return "yekbar_outbox_" + hex.EncodeToString(schema.HashKey(s.names.SchemaName()))
 }
 
@@ -81,7 +81,7 @@ func (s *Store) channel() string {
 // in transaction mode accepts LISTEN, and then drops the notifications.
 var errPooled = errors.New("pgxstore: can't listen through a pooler such as PgBouncer: connect the relay to the server itself, or leave RelayConfig.Listen off")
 
-// Listen implements outbox.Listener. It recognises a pooler by the ID of the
+// Listen implements outboxtable.Listener. It recognises a pooler by the ID of the
 // server's process, which is another one than the connection was told.
 func (q outboxQueue) Listen(ctx context.Context, heard func()) error {
 	conn, err := q.s.connectOutsidePool(ctx)
@@ -109,7 +109,7 @@ func (q outboxQueue) Listen(ctx context.Context, heard func()) error {
 // limits each of its statements.
 const listenTimeout = 15 * time.Second
 
-func (s *Store) beginListening(ctx context.Context, conn *pgx.Conn) error {
+func (s *backend) beginListening(ctx context.Context, conn *pgx.Conn) error {
 	ctx, cancel := context.WithTimeout(ctx, listenTimeout)
 	defer cancel()
 
@@ -147,7 +147,7 @@ func awaitNotification(ctx context.Context, conn *pgx.Conn) (*pgconn.Notificatio
 }
 
 // connectOutsidePool logs in as the pool would. Its BeforeConnect may set a password that changes.
-func (s *Store) connectOutsidePool(ctx context.Context) (*pgx.Conn, error) {
+func (s *backend) connectOutsidePool(ctx context.Context) (*pgx.Conn, error) {
 	config := s.pool.Config() // a copy
 	limitWaits(config)
 	if config.BeforeConnect != nil {

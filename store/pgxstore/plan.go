@@ -34,7 +34,7 @@ type planKey struct {
 
 // plan returns the plan of a statement. With check, the server checks how many
 // rows the statement changes, if it can.
-func (s *Store) plan(sql string, check bool) (*plan, error) {
+func (s *backend) plan(sql string, check bool) (*plan, error) {
 	key := planKey{sql, check}
 	if p, ok := s.plans.Load(key); ok {
 		return p.(*plan), nil

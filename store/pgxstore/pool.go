@@ -17,10 +17,10 @@ import (
 
 // Pool is for Yekbar's workers, which divide the connections of a pool among them. It returns the
 // *pgxpool.Pool and its limit.
-func (s *Store) Pool() (pool any, connections int) { return s.pool.Pool, s.connections }
+func (s *backend) Pool() (pool any, connections int) { return s.pool.Pool, s.connections }
 
 // acquire takes a connection from the pool for a transaction.
-func (s *Store) acquire(ctx context.Context) (*pgxpool.Conn, error) {
+func (s *backend) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 	s.waits.waiting.Add(1)
 	conn, err := s.pool.Acquire(ctx)
 	s.waits.waiting.Add(-1)
@@ -36,7 +36,7 @@ func (s *Store) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 
 // acquireError is connectError for the pool. It wraps a *yekbar.BusyError if ctx
 // ended while all connections were in use.
-func (s *Store) acquireError(ctx context.Context, err error) error {
+func (s *backend) acquireError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		err = withBusy(s.pool.Pool, err)
 	}
@@ -57,7 +57,7 @@ func withBusy(pool *pgxpool.Pool, err error) error {
 // The sign for this is that somebody other than the store gave up waiting for a
 // connection a moment ago, while all were in use. Otherwise the handler itself
 // was slow, however busy the pool is.
-func (s *Store) poolExhausted(ctx context.Context, tx *handlerTx, err error) error {
+func (s *backend) poolExhausted(ctx context.Context, tx *handlerTx, err error) error {
 	ranOutOfTime := isContextError(err) || errors.Is(err, yekbar.ErrTimeout) || ctx.Err() != nil
 	if tx.failure != nil || !ranOutOfTime {
 		return nil //nolint:nilerr // the message failed for another reason

@@ -188,7 +188,7 @@ type queued struct {
 	yields  bool // it is failIfLate
 }
 
-func (s *Store) newQueued(index int, st yekbar.Statement) (queued, error) {
+func (s *backend) newQueued(index int, st yekbar.Statement) (queued, error) {
 	p, err := s.plan(st.SQL, st.MinRows > 0)
 	if err != nil {
 		return queued{}, fmt.Errorf("pgxstore: statement %d: %w", index, err)

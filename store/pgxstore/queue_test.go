@@ -12,7 +12,7 @@ import (
 // The server checks MinRows of a single INSERT, UPDATE or DELETE. The store sends
 // other statements unchanged.
 func TestServerChecksMinRows(t *testing.T) {
-	s := New(nil, Config{})
+	s := New(nil, Config{}).backend
 	const head, tail = "WITH yekbar_changed AS (\n", "\n) SELECT CASE WHEN count(*) >= $1::bigint THEN 1 ELSE ('yekbar changed rows: ' || count(*))::int END FROM yekbar_changed"
 	for sql, want := range map[string]string{
 		"UPDATE a SET b = 1":                    head + "UPDATE a SET b = 1\nRETURNING 1" + tail,
@@ -46,7 +46,7 @@ func TestServerChecksMinRows(t *testing.T) {
 }
 
 func TestServersErrorBecomesRowsError(t *testing.T) {
-	q, err := New(nil, Config{}).newQueued(3, yekbar.Statement{SQL: "DELETE FROM a", MinRows: 5})
+	q, err := New(nil, Config{}).backend.newQueued(3, yekbar.Statement{SQL: "DELETE FROM a", MinRows: 5})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
 
 // Bind implements yekbar.Store. It takes any pgx.Tx: a handler's, a savepoint, or
@@ -15,7 +16,7 @@ import (
 //
 // A claim that finds a copy in flight fails like any other statement: roll the
 // transaction back, or roll back to a savepoint.
-func (s *Store) Bind(tx pgx.Tx) (yekbar.Session, error) {
+func (s *backend) Bind(tx pgx.Tx) (yekbar.Session, error) {
 	if tx == nil {
 		return nil, errors.New("pgxstore: Bind: the transaction is nil")
 	}
@@ -23,7 +24,7 @@ func (s *Store) Bind(tx pgx.Tx) (yekbar.Session, error) {
 }
 
 type session struct {
-	s  *Store
+	s  *backend
 	tx pgx.Tx
 }
 
@@ -58,7 +59,7 @@ func (se *session) Claim(ctx context.Context, claim yekbar.Claim) (yekbar.Claime
 	return c.claimed[0], nil
 }
 
-// Undoable implements yekbar.UndoSession. It can drop the statements that fn
+// Undoable implements storage.UndoSession. It can drop the statements that fn
 // queued. It can't undo a statement that was sent.
 func (se *session) Undoable(_ context.Context, c yekbar.Claim, fn func() error) (undone bool, err error) {
 	tx := storeTx(se.tx)
@@ -95,7 +96,7 @@ func (se *session) SetResult(ctx context.Context, c yekbar.Claim, result []byte)
 	defer restoreRole()
 
 	statement := se.s.sql.setResult
-	if bytes.HasPrefix(result, []byte(yekbar.IgnoredResult)) {
+	if bytes.HasPrefix(result, []byte(messageids.Ignored)) {
 		statement = se.s.sql.setIgnored
 	}
 	err := queue(ctx, se.tx, statement, c.Consumer, c.MessageID, result)

@@ -1,12 +1,6 @@
 package pgxstore
 
-import (
-	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/run/sessions"
-)
+import "github.com/yekbar-go/yekbar/internal/storage"
 
 // The tests don't compile if the consumer asks for other signatures than those of a session.
-var (
-	_ sessions.Executor[yekbar.Statement] = (*session)(nil)
-	_ sessions.UseWatcher                 = (*session)(nil)
-)
+var _ storage.StatementSession = (*session)(nil)

@@ -43,7 +43,7 @@ type statements struct {
 	raiseVersions string // schema.RaiseVersionsArgs
 
 	hold            string // consumer, ID, state, fingerprint, the states of a claim that is replaced, envelope
-	holdOverIgnored string // consumer, ID, state, fingerprint, yekbar.IgnoredResult, envelope
+	holdOverIgnored string // consumer, ID, state, fingerprint, messageids.Ignored, envelope
 	holdRow         string // heldArgs
 
 	// consumer, ID

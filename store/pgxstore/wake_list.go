@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 // A wakeList names the relays and effects that have new work after a COMMIT.
@@ -33,7 +33,7 @@ func (list *wakeList) add(more wakeList) {
 }
 
 // ring wakes the listed relays and effects in this process.
-func (list *wakeList) ring(bell *outbox.Bell) {
+func (list *wakeList) ring(bell *outboxtable.Bell) {
 	if list.everybody {
 		bell.Ring()
 	}

@@ -14,7 +14,7 @@ import (
 // A handler that reads a table and writes it back needs a higher isolation level. The consumer
 // decides that. The store shows it the handler's statements, and begins at the level that it asks for.
 
-func (s *Store) watchWriteBack(ctx context.Context) sqlscan.WriteBack {
+func (s *backend) watchWriteBack(ctx context.Context) sqlscan.WriteBack {
 	return sqlscan.WatchWriteBack(ctx, schema.PostgreSQL, s.config.Isolation != "")
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
-// RaiseVersionsSQL returns PostgreSQL's statement for yekbar.EntitySession.RaiseVersions.
+// RaiseVersionsSQL returns PostgreSQL's statement for storage.Session.RaiseVersions.
 // It takes RaiseVersionsArgs. Its columns are entity, version, is_time, and message_id.
 func (n Names) RaiseVersionsSQL() string {
 	const ifHigher = "CASE WHEN excluded.is_time = e.is_time AND excluded.version > e.version"
@@ -59,7 +59,7 @@ func RaiseVersionsArgs(consumer string, es []yekbar.StoredEntity, wait time.Dura
 	return []any{consumer, encodeJSON(rows), strconv.FormatInt(max(1, wait.Milliseconds()), 10)}
 }
 
-// ResetDetail returns the Detail of the audit log's entry for yekbar.EntityStore.ResetEntity.
+// ResetDetail returns the Detail of the audit log's entry for storage.Backend.ResetEntity.
 func ResetDetail(from yekbar.Entity, to *yekbar.Entity) []byte {
 	detail := map[string]string{"entity": from.Name, "from": from.VersionText()}
 	if to != nil {

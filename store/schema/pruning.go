@@ -3,7 +3,7 @@ package schema
 import "time"
 
 // The rules of the watermark, up to which claims may be deleted. They are those
-// of yekbar.RetentionStore.
+// of storage.Backend.
 // Package internal/records/prune has all reasons why pruning is safe.
 const (
 	// publicationTime is how long a watermark is published before claims are

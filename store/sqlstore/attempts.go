@@ -6,20 +6,17 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-var _ storage.AttemptSession = (*txSession)(nil)
-
 // keptErrors is how many errors of a message are kept: the last ones.
 const keptErrors = 10
 
-// AddFailure implements yekbar.AttemptStore.
-func (s *Store) AddFailure(ctx context.Context, consumer, messageID, failure string) (a yekbar.Attempts, err error) {
+// AddFailure implements storage.Backend.
+func (s *backend) AddFailure(ctx context.Context, consumer, messageID, failure string) (a storage.Attempts, err error) {
 	err = s.briefTx(ctx, func(t *transaction) (commit bool, err error) {
 		if a, _, err = t.lockAttempts(consumer, messageID); err != nil {
 			return false, err
@@ -31,13 +28,13 @@ func (s *Store) AddFailure(ctx context.Context, consumer, messageID, failure str
 		return true, t.setAttempts(consumer, messageID, "failed = ?, errors = ?, started_at = NULL, start_until = NULL", a.Failed, schema.EncodeErrors(a.Errors))
 	})
 	if err != nil {
-		return yekbar.Attempts{}, attemptsError(consumer, messageID, err)
+		return storage.Attempts{}, attemptsError(consumer, messageID, err)
 	}
 	return a, nil
 }
 
 // CountFailures is for Yekbar's workers. It returns how many failures AddFailure has recorded.
-func (s *Store) CountFailures(ctx context.Context, consumer, messageID string) (failed int, err error) {
+func (s *backend) CountFailures(ctx context.Context, consumer, messageID string) (failed int, err error) {
 	err = s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&failed) }, query.Clauses(
 		"SELECT failed",
 		"FROM "+s.sql.Table(schema.Attempts),
@@ -46,8 +43,8 @@ func (s *Store) CountFailures(ctx context.Context, consumer, messageID string) (
 	return failed, attemptsError(consumer, messageID, err)
 }
 
-// Start implements yekbar.AttemptStore.
-func (s *Store) Start(ctx context.Context, consumer, messageID string, within time.Duration) (a yekbar.Attempts, err error) {
+// Start implements storage.Backend.
+func (s *backend) Start(ctx context.Context, consumer, messageID string, within time.Duration) (a storage.Attempts, err error) {
 	if first, err := s.firstStart(ctx, consumer, messageID, within); err != nil || first {
 		return a, attemptsError(consumer, messageID, err)
 	}
@@ -64,7 +61,7 @@ func (s *Store) Start(ctx context.Context, consumer, messageID string, within ti
 		return true, t.setAttempts(consumer, messageID, "crashed = ?, started_at = "+d.Now()+", start_until = "+d.Later(), a.Crashed, d.Duration(within))
 	})
 	if err != nil {
-		return yekbar.Attempts{}, attemptsError(consumer, messageID, err)
+		return storage.Attempts{}, attemptsError(consumer, messageID, err)
 	}
 	return a, nil
 }
@@ -72,7 +69,7 @@ func (s *Store) Start(ctx context.Context, consumer, messageID string, within ti
 // firstStart records the start of a message that has no row yet, and reports whether it
 // did. It is for PostgreSQL, where that takes one statement. The setting lasts for that
 // statement's transaction, whose commit then doesn't wait for the disk.
-func (s *Store) firstStart(ctx context.Context, consumer, messageID string, within time.Duration) (first bool, err error) {
+func (s *backend) firstStart(ctx context.Context, consumer, messageID string, within time.Duration) (first bool, err error) {
 	d := s.sql
 	if d.Kind != schema.PostgreSQL {
 		return false, nil
@@ -86,8 +83,8 @@ func (s *Store) firstStart(ctx context.Context, consumer, messageID string, with
 	return first, err
 }
 
-// ClearStart implements yekbar.AttemptStore.
-func (s *Store) ClearStart(ctx context.Context, consumer, messageID string) error {
+// ClearStart implements storage.Backend.
+func (s *backend) ClearStart(ctx context.Context, consumer, messageID string) error {
 	return attemptsError(consumer, messageID, s.briefTx(ctx, func(t *transaction) (commit bool, err error) {
 		if err := t.setAttempts(consumer, messageID, "started_at = NULL, start_until = NULL"); err != nil {
 			return false, err
@@ -96,8 +93,8 @@ func (s *Store) ClearStart(ctx context.Context, consumer, messageID string) erro
 	}))
 }
 
-// ClearAttempts implements yekbar.AttemptStore.
-func (s *Store) ClearAttempts(ctx context.Context, consumer, messageID string) error {
+// ClearAttempts implements storage.Backend.
+func (s *backend) ClearAttempts(ctx context.Context, consumer, messageID string) error {
 	if s.dialect == PostgreSQL {
 		return attemptsError(consumer, messageID, s.writeOne(ctx, nil, query.Clauses("DELETE FROM "+s.sql.Table(schema.Attempts), query.OfMessage), consumer, messageID))
 	}
@@ -106,16 +103,13 @@ func (s *Store) ClearAttempts(ctx context.Context, consumer, messageID string) e
 	}))
 }
 
-// ClearAttempts implements storage.AttemptSession.
-func (s *txSession) ClearAttempts(ctx context.Context, in yekbar.AttemptStore, consumer, messageID string) (cleared bool, err error) {
-	if in != yekbar.AttemptStore(s.store) {
-		return false, nil
-	}
+// ClearAttempts implements storage.Session.
+func (s *txSession) ClearAttempts(ctx context.Context, consumer, messageID string) error {
 	defer s.ownRole(ctx)()
 	if err := s.exec(ctx, query.Clauses("DELETE FROM "+s.store.sql.Table(schema.Attempts), query.OfMessage), consumer, messageID); err != nil {
-		return false, s.failed(fmt.Sprintf("delete the attempts of message %q of %q", messageID, consumer), schema.Attempts, err)
+		return s.failed(fmt.Sprintf("delete the attempts of message %q of %q", messageID, consumer), schema.Attempts, err)
 	}
-	return true, nil
+	return nil
 }
 
 func attemptsError(consumer, messageID string, err error) error {
@@ -128,7 +122,7 @@ func attemptsError(consumer, messageID string, err error) error {
 // lockAttempts reads and locks the row of a message, and inserts it first if
 // there is none. crashed: the last attempt was started and has neither ended
 // nor failed within its time.
-func (t *transaction) lockAttempts(consumer, messageID string) (a yekbar.Attempts, crashed bool, err error) {
+func (t *transaction) lockAttempts(consumer, messageID string) (a storage.Attempts, crashed bool, err error) {
 	if err := t.ensureRow(schema.Attempts, []string{"consumer_name", "message_id"}, consumer, messageID); err != nil {
 		return a, false, err
 	}

@@ -11,7 +11,7 @@ import (
 
 // RecordAfter is for relays, which keep the destinations of the outbox in the audit log. It writes
 // e only if the newest entry with its consumer and message ID has the ID newest; 0: there is none.
-func (s *Store) RecordAfter(ctx context.Context, e yekbar.AuditEntry, newest int64) (written bool, err error) {
+func (s *backend) RecordAfter(ctx context.Context, e yekbar.AuditEntry, newest int64) (written bool, err error) {
 	if err := e.By.Validate(); err != nil {
 		return false, err
 	}

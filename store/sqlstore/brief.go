@@ -15,7 +15,7 @@ import (
 
 // briefTx is ownTx. On PostgreSQL it also has the transaction ended as an orphan, if its
 // connection may be lost.
-func (s *Store) briefTx(ctx context.Context, fn func(*transaction) (commit bool, err error)) error {
+func (s *backend) briefTx(ctx context.Context, fn func(*transaction) (commit bool, err error)) error {
 	if s.dialect != PostgreSQL {
 		return s.ownTx(ctx, fn)
 	}
@@ -42,7 +42,7 @@ func (s *Store) briefTx(ctx context.Context, fn func(*transaction) (commit bool,
 //
 // The statement has the session's isolation level. If a level above READ COMMITTED lets it
 // fail, writeOne repeats it in a briefTx.
-func (s *Store) writeOne(ctx context.Context, row func(*sql.Rows) error, text string, args ...any) error {
+func (s *backend) writeOne(ctx context.Context, row func(*sql.Rows) error, text string, args ...any) error {
 	if err := s.Validate(); err != nil {
 		return err
 	}

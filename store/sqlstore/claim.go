@@ -11,13 +11,14 @@ import (
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // A claimer writes claims in an open transaction, and reads those that exist
 // already.
 type claimer struct {
-	*Store
+	*backend
 	ctx     context.Context // the guard doesn't examine its statements: see private
 	tx      *sql.Tx
 	claims  []yekbar.Claim
@@ -29,13 +30,13 @@ type claimer struct {
 }
 
 // claim writes the claims in their order.
-func (s *Store) claim(ctx context.Context, tx *sql.Tx, claims []yekbar.Claim, state yekbar.State, idle time.Duration) (*claimer, error) {
+func (s *backend) claim(ctx context.Context, tx *sql.Tx, claims []yekbar.Claim, state yekbar.State, idle time.Duration) (*claimer, error) {
 	if err := checkClaims(claims); err != nil {
 		return nil, err
 	}
 
 	c := &claimer{
-		Store:   s,
+		backend: s,
 		ctx:     private(ctx),
 		tx:      tx,
 		claims:  claims,
@@ -176,13 +177,13 @@ func (c *claimer) checkVersion(claim yekbar.Claim) error {
 		stored, err = scanHeld(rows)
 		return err
 	})
-	return cmp.Or(err, claim.Version.Check(stored))
+	return cmp.Or(err, storage.CheckVersion(claim.Version, stored))
 }
 
 // withLockTimeout bounds the lock waits of fn, at the price of more round
 // trips. New claims bound their wait in the statement itself. On SQLite there
 // is no wait after BEGIN IMMEDIATE.
-func (s *Store) withLockTimeout(ctx context.Context, tx *sql.Tx, wait time.Duration, fn func() error) error {
+func (s *backend) withLockTimeout(ctx context.Context, tx *sql.Tx, wait time.Duration, fn func() error) error {
 	switch s.dialect {
 	case PostgreSQL:
 		return withLockTimeoutPostgreSQL(ctx, tx, wait, fn)

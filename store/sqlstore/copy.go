@@ -60,7 +60,7 @@ func (p place) isCopyOf(home place) bool {
 
 // IsCopy is for Yekbar's workers, relays and commands. It reports whether the tables were loaded
 // from a dump or by logical replication, and nobody has accepted that. Only PostgreSQL can tell.
-func (s *Store) IsCopy(ctx context.Context) (bool, error) {
+func (s *backend) IsCopy(ctx context.Context) (bool, error) {
 	present, home, err := s.readPlaces(ctx)
 	if err != nil {
 		return false, fmt.Errorf("sqlstore: read whether the tables are a copy: %w", err)
@@ -69,7 +69,7 @@ func (s *Store) IsCopy(ctx context.Context) (bool, error) {
 }
 
 // AcceptCopy is for yekbar recover and yekbar resume --all. It makes IsCopy false.
-func (s *Store) AcceptCopy(ctx context.Context) error {
+func (s *backend) AcceptCopy(ctx context.Context) error {
 	if s.dialect != PostgreSQL {
 		return nil
 	}
@@ -95,7 +95,7 @@ func (s *Store) AcceptCopy(ctx context.Context) error {
 
 // renewHome stores the row's place if the tables are no copy, and the home doesn't fit. That is
 // so after Migrate has put the row back, after a reset, and after a rewrite of the table.
-func (s *Store) renewHome(ctx context.Context) error {
+func (s *backend) renewHome(ctx context.Context) error {
 	present, home, err := s.readPlaces(ctx)
 	if errors.Is(err, schema.ErrNoInstallation) {
 		return nil // refill has reported that
@@ -113,7 +113,7 @@ func (s *Store) renewHome(ctx context.Context) error {
 }
 
 // readPlaces returns two zero places if the database or this user can't tell them.
-func (s *Store) readPlaces(ctx context.Context) (present, home place, err error) {
+func (s *backend) readPlaces(ctx context.Context) (present, home place, err error) {
 	if s.dialect != PostgreSQL {
 		return place{}, place{}, nil
 	}

@@ -15,11 +15,11 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-// Discard implements yekbar.OperatorStore. The audit log keeps a copy of the
+// Discard implements storage.Backend. The audit log keeps a copy of the
 // message for Restore.
-func (s *Store) Discard(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
+func (s *backend) Discard(ctx context.Context, consumer, messageID string, version yekbar.Version, by yekbar.Actor) error {
 	e := yekbar.AuditEntry{Action: audit.Discard, Consumer: consumer, MessageID: messageID, By: by}
-	return s.actOnHeld(ctx, e, []yekbar.State{yekbar.StateParked, yekbar.StateDead}, func(t *transaction, e *yekbar.AuditEntry, h *yekbar.HeldMessage) error {
+	return s.actOnHeld(ctx, e, version, []yekbar.State{yekbar.StateParked, yekbar.StateDead}, func(t *transaction, e *yekbar.AuditEntry, h *yekbar.HeldMessage) error {
 		if err := heldcopy.Keep(e, h); err != nil {
 			return err
 		}
@@ -27,9 +27,9 @@ func (s *Store) Discard(ctx context.Context, consumer, messageID string, by yekb
 	})
 }
 
-// Forget implements yekbar.OperatorStore. If the message is held, the audit log
+// Forget implements storage.Backend. If the message is held, the audit log
 // keeps a copy of it for Restore.
-func (s *Store) Forget(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
+func (s *backend) Forget(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
 	e := yekbar.AuditEntry{Action: audit.Forget, Consumer: consumer, MessageID: messageID, By: by}
 	return s.act(ctx, e, func(t *transaction, e *yekbar.AuditEntry) error {
 		state, err := t.lockClaim(consumer, messageID)
@@ -50,8 +50,8 @@ func (s *Store) Forget(ctx context.Context, consumer, messageID string, by yekba
 	})
 }
 
-// Restore implements storage.RestoreStore.
-func (s *Store) Restore(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
+// Restore implements storage.Backend.
+func (s *backend) Restore(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
 	e := yekbar.AuditEntry{Action: audit.Restore, Consumer: consumer, MessageID: messageID, By: by}
 	return s.act(ctx, e, func(t *transaction, e *yekbar.AuditEntry) error {
 		state, err := t.lockClaim(consumer, messageID)

@@ -15,7 +15,7 @@ import (
 
 // walkTimerOf returns nil where skipping would gain nothing. SQLite has no leftovers. InnoDB sees
 // the end of a window only at the next row that exists, so each window would step over all of them.
-func (s *Store) walkTimerOf(ctx context.Context, consumer string, hasHeadStarts bool) duesearch.WalkTimer {
+func (s *backend) walkTimerOf(ctx context.Context, consumer string, hasHeadStarts bool) duesearch.WalkTimer {
 	if s.dialect == SQLite || (s.dialect == MariaDB && hasHeadStarts) {
 		return nil
 	}
@@ -38,7 +38,7 @@ func (s *Store) walkTimerOf(ctx context.Context, consumer string, hasHeadStarts 
 
 // timeWalk sends a walk. Each name makes a statement of its own, so that a sweep and an ordinary
 // walk don't share a prepared plan.
-func (s *Store) timeWalk(run query.Func, name, consumer string, r duesearch.Request) (w duesearch.Walk, err error) {
+func (s *backend) timeWalk(run query.Func, name, consumer string, r duesearch.Request) (w duesearch.Walk, err error) {
 	page, args := s.oldestDue(consumer, r, strconv.Itoa(min(r.Rows, duesearch.WalkRows)))
 	err = run(func(rows *sql.Rows) error {
 		var at, oldest query.Instant
@@ -54,7 +54,7 @@ func (s *Store) timeWalk(run query.Func, name, consumer string, r duesearch.Requ
 }
 
 // runningClock selects the database's time for a query.Instant. It moves on during a statement.
-func (s *Store) runningClock() string {
+func (s *backend) runningClock() string {
 	if s.dialect == MariaDB { // only SYSDATE moves, and it has the session's time zone
 		return s.sql.Micros(s.sql.Now()) + " + TIMESTAMPDIFF(MICROSECOND, NOW(6), SYSDATE(6))"
 	}

@@ -17,13 +17,7 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-var (
-	_ storage.EffectSession    = (*txSession)(nil)
-	_ storage.WatermarkSession = (*txSession)(nil)
-	_ storage.EffectStore      = (*Store)(nil)
-)
-
-// PlanEffect implements storage.EffectSession.
+// PlanEffect implements storage.Session.
 func (s *txSession) PlanEffect(ctx context.Context, h *yekbar.HeldMessage, wait time.Duration) (yekbar.Claimed, error) {
 	if err := s.keepOnOneShard(ctx); err != nil {
 		return yekbar.Claimed{}, err
@@ -73,7 +67,7 @@ func (s *txSession) planStepByStep(ctx context.Context, h *yekbar.HeldMessage, c
 	return got, failedTable, err
 }
 
-// EndEffect implements storage.EffectSession.
+// EndEffect implements storage.Session.
 func (s *txSession) EndEffect(ctx context.Context, consumer, messageID string) error {
 	defer s.ownRole(ctx)()
 	err := s.exec(ctx, query.Clauses("DELETE FROM "+s.store.sql.Table(schema.EffectCalls), query.OfMessage), consumer, messageID)
@@ -83,7 +77,7 @@ func (s *txSession) EndEffect(ctx context.Context, consumer, messageID string) e
 	return nil
 }
 
-// ReadWatermark implements storage.WatermarkSession.
+// ReadWatermark implements storage.Session.
 func (s *txSession) ReadWatermark(ctx context.Context, consumer string) (time.Time, error) {
 	defer s.ownRole(ctx)()
 	var watermark query.Instant
@@ -94,16 +88,16 @@ func (s *txSession) ReadWatermark(ctx context.Context, consumer string) (time.Ti
 	return watermark.Time, nil
 }
 
-// BeginCall implements storage.EffectStore. All callers lock the parked message first.
+// BeginCall implements storage.Backend. All callers lock the parked message first.
 // So they read the record one after the other, and wait for a transaction that
 // applies the effect.
-func (s *Store) BeginCall(ctx context.Context, consumer, messageID string, repeat time.Duration) (c storage.EffectCalls, begun bool, err error) {
+func (s *backend) BeginCall(ctx context.Context, consumer, messageID string, version yekbar.Version, repeat time.Duration) (c storage.EffectCalls, begun bool, err error) {
 	err = s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
 		h, err := t.lockHeld(consumer, messageID)
 		if err == nil && (h == nil || h.State != yekbar.StateParked) {
 			err = yekbar.ErrNotHeld
 		}
-		if err = cmp.Or(err, storage.WantedVersion(ctx).Check(h)); err != nil {
+		if err = cmp.Or(err, storage.CheckVersion(version, h)); err != nil {
 			return false, err
 		}
 		// With a record, the next statement also reads the database's clock and the alarm.
@@ -123,8 +117,8 @@ func (s *Store) BeginCall(ctx context.Context, consumer, messageID string, repea
 	return c, begun, nil
 }
 
-// UndoCalls implements storage.EffectStore.
-func (s *Store) UndoCalls(ctx context.Context, consumer, messageID string, c storage.EffectCalls) (undone bool, err error) {
+// UndoCalls implements storage.Backend.
+func (s *backend) UndoCalls(ctx context.Context, consumer, messageID string, c storage.EffectCalls) (undone bool, err error) {
 	err = s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
 		stored, found, err := t.lockCalls(consumer, messageID)
 		if err != nil || !found || stored.Calls != c.Calls {
@@ -145,8 +139,8 @@ func undo(c storage.EffectCalls) storage.EffectCalls {
 	return c
 }
 
-// SetAnswer implements storage.EffectStore.
-func (s *Store) SetAnswer(ctx context.Context, consumer, messageID string, answer []byte) error {
+// SetAnswer implements storage.Backend.
+func (s *backend) SetAnswer(ctx context.Context, consumer, messageID string, answer []byte) error {
 	err := s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
 		return true, t.Exec(query.Clauses("UPDATE "+s.sql.Table(schema.EffectCalls), "SET answer = ?", query.OfMessage), notNull(answer), consumer, messageID)
 	})

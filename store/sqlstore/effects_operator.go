@@ -14,10 +14,8 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-var _ storage.EffectOperator = (*Store)(nil)
-
-// FindCalls implements storage.EffectOperator.
-func (s *Store) FindCalls(ctx context.Context, consumer string, messageIDs []string) (map[string]storage.EffectCalls, error) {
+// FindCalls implements storage.Backend.
+func (s *backend) FindCalls(ctx context.Context, consumer string, messageIDs []string) (map[string]storage.EffectCalls, error) {
 	found := map[string]storage.EffectCalls{}
 	if len(messageIDs) == 0 {
 		return found, nil
@@ -40,10 +38,10 @@ func (s *Store) FindCalls(ctx context.Context, consumer string, messageIDs []str
 	return found, nil
 }
 
-// EffectDone implements storage.EffectOperator.
-func (s *Store) EffectDone(ctx context.Context, consumer, messageID string, answer []byte, by yekbar.Actor) error {
+// EffectDone implements storage.Backend.
+func (s *backend) EffectDone(ctx context.Context, consumer, messageID string, version yekbar.Version, answer []byte, by yekbar.Actor) error {
 	e := yekbar.AuditEntry{Action: audit.Done, Consumer: consumer, MessageID: messageID, By: by, Detail: answer}
-	return s.actOnHeld(ctx, e, []yekbar.State{yekbar.StateParked, yekbar.StateDead}, func(t *transaction, e *yekbar.AuditEntry, _ *yekbar.HeldMessage) error {
+	return s.actOnHeld(ctx, e, version, []yekbar.State{yekbar.StateParked, yekbar.StateDead}, func(t *transaction, e *yekbar.AuditEntry, _ *yekbar.HeldMessage) error {
 		c, _, err := t.lockCalls(consumer, messageID)
 		if err != nil {
 			return err
@@ -55,13 +53,13 @@ func (s *Store) EffectDone(ctx context.Context, consumer, messageID string, answ
 	})
 }
 
-// RepeatEffect implements storage.EffectOperator.
-func (s *Store) RepeatEffect(ctx context.Context, consumer, messageID, key string, by yekbar.Actor) error {
+// RepeatEffect implements storage.Backend.
+func (s *backend) RepeatEffect(ctx context.Context, consumer, messageID string, version yekbar.Version, key string, by yekbar.Actor) error {
 	if n := len(schema.EncodeText(key)); n > maxCallKey {
 		return fmt.Errorf("sqlstore: repeat effect %q of %q: the new key has %d bytes; use at most %d", messageID, consumer, n, maxCallKey)
 	}
 	e := yekbar.AuditEntry{Action: audit.Again, Consumer: consumer, MessageID: messageID, By: by}
-	return s.actOnHeld(ctx, e, []yekbar.State{yekbar.StateDead}, func(t *transaction, e *yekbar.AuditEntry, _ *yekbar.HeldMessage) error {
+	return s.actOnHeld(ctx, e, version, []yekbar.State{yekbar.StateDead}, func(t *transaction, e *yekbar.AuditEntry, _ *yekbar.HeldMessage) error {
 		c, _, err := t.lockCalls(consumer, messageID)
 		if err != nil {
 			return err
@@ -77,9 +75,9 @@ func (s *Store) RepeatEffect(ctx context.Context, consumer, messageID, key strin
 // maxCallKey is the longest key that the table effect_calls holds, in bytes.
 const maxCallKey = 255
 
-// AssumeCalled implements storage.EffectOperator. It first makes sure that each held
+// AssumeCalled implements storage.Backend. It first makes sure that each held
 // message has a record, which it also locks. Then one statement counts the calls.
-func (s *Store) AssumeCalled(ctx context.Context, consumer string, by yekbar.Actor) (int, error) {
+func (s *backend) AssumeCalled(ctx context.Context, consumer string, by yekbar.Actor) (int, error) {
 	d, effects, n := s.sql, s.sql.Table(schema.EffectCalls), int64(0)
 	err := s.act(ctx, yekbar.AuditEntry{Action: audit.Restored, Consumer: consumer, By: by}, func(t *transaction, _ *yekbar.AuditEntry) error {
 		err := t.Exec(query.Clauses(

@@ -98,7 +98,7 @@ func (t *transaction) namedTableWithoutRollback() bool {
 }
 
 // learnTablesWithoutRollback tells the pool's guard which tables of its database can't roll back.
-func (s *Store) learnTablesWithoutRollback(ctx context.Context, conn *sql.Conn) error {
+func (s *backend) learnTablesWithoutRollback(ctx context.Context, conn *sql.Conn) error {
 	guard := guardDriverOf(s.db)
 	if guard == nil {
 		return nil

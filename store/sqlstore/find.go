@@ -14,8 +14,8 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-// Claim implements yekbar.OperatorStore.
-func (s *Store) Claim(ctx context.Context, consumer, messageID string) (c yekbar.Claimed, err error) {
+// Claim implements storage.Backend.
+func (s *backend) Claim(ctx context.Context, consumer, messageID string) (c yekbar.Claimed, err error) {
 	err = checkClaims([]yekbar.Claim{{Consumer: consumer, MessageID: messageID}})
 	if _, unresolved := s.unresolved.Load([2]string{consumer, messageID}); unresolved {
 		err = errors.New("the last attempt lost its connection, and its handler may have ended the transaction; wait for the next attempt, which finds out")
@@ -37,9 +37,9 @@ func (s *Store) Claim(ctx context.Context, consumer, messageID string) (c yekbar
 	return c, nil
 }
 
-// FindClaims implements storage.ClaimFinder. It reads all claims only if it can't jump from
+// FindClaims implements storage.Backend. It reads all claims only if it can't jump from
 // one scope and source to the next.
-func (s *Store) FindClaims(ctx context.Context, consumer, id string) ([]string, error) {
+func (s *backend) FindClaims(ctx context.Context, consumer, id string) ([]string, error) {
 	if id == "" {
 		return nil, nil
 	}
@@ -66,7 +66,7 @@ func findError(consumer, id string, err error) error {
 }
 
 // keysWithID returns the keys of a consumer's claims that have a bare ID.
-func (s *Store) keysWithID(ctx context.Context, consumer, id string) ([]string, error) {
+func (s *backend) keysWithID(ctx context.Context, consumer, id string) ([]string, error) {
 	layouts, err := trail.Layouts(ctx, s.Trail(), consumer)
 	if err != nil || !trail.Storable(id) {
 		return nil, err
@@ -90,8 +90,8 @@ func (s *Store) keysWithID(ctx context.Context, consumer, id string) ([]string, 
 	}), err
 }
 
-// LastApplied implements yekbar.OperatorStore.
-func (s *Store) LastApplied(ctx context.Context, consumer string) (time.Time, error) {
+// LastApplied implements storage.Backend.
+func (s *backend) LastApplied(ctx context.Context, consumer string) (time.Time, error) {
 	var at query.Instant
 	err := s.read(ctx, query.Into(&at), query.Clauses(
 		"SELECT "+s.sql.Micros("MAX(processed_at)"),

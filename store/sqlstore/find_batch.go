@@ -5,8 +5,6 @@ import (
 	"database/sql"
 	"fmt"
 	"maps"
-	"path"
-	"reflect"
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
@@ -14,29 +12,16 @@ import (
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
+	"github.com/yekbar-go/yekbar/store/sqlstore/internal/reports"
 )
 
-// A batchReader adds the methods of trail.BatchReader to a store's trail.Reader.
+// A batchReader completes the trail.Reader of the package reports with the methods that need the backend.
 type batchReader struct {
-	trail.Reader
-	s *Store
+	reports.Trail
+	s *backend
 }
-
-var _ trail.BatchReader = batchReader{}
 
 type claimsByKey = map[trail.ClaimKey]trail.Claim
-
-// StandsFor also accepts the pgxstore around this store. It knows that by its package: a user's
-// wrapper that embeds a pgxstore would inherit any method that said so.
-func (r batchReader) StandsFor(store any) bool {
-	outer, wraps := store.(interface{ Unwrap() any })
-	if !wraps {
-		return store == r.s
-	}
-	pgxstore := path.Join(reflect.TypeFor[Store]().PkgPath(), "../pgxstore")
-	t := reflect.TypeOf(store)
-	return t.Kind() == reflect.Pointer && t.Elem().PkgPath() == pgxstore && outer.Unwrap() == r.s
-}
 
 func (r batchReader) Claims(ctx context.Context, keys []trail.ClaimKey) (claimsByKey, error) {
 	lists := make([][]any, len(keys))

@@ -14,7 +14,7 @@ import (
 
 // guardedFake returns a store over a fake. InTx works with it, because its
 // transactions have no claims, whose rows the fake doesn't know.
-func guardedFake(t *testing.T, d Dialect) (*Store, *fake, *sql.DB) {
+func guardedFake(t *testing.T, d Dialect) (*backend, *fake, *sql.DB) {
 	t.Helper()
 	f := &fake{}
 	db := sql.OpenDB(Guard(f))
@@ -23,7 +23,7 @@ func guardedFake(t *testing.T, d Dialect) (*Store, *fake, *sql.DB) {
 			t.Error(err)
 		}
 	})
-	return New(db, d, Config{}), f, db
+	return &New(db, d, Config{}).backend, f, db
 }
 
 func exec(t *testing.T, tx *sql.Tx, text string) error {
@@ -448,7 +448,7 @@ func TestValidate(t *testing.T) {
 		"a prefix with a quote":   {New(guarded, MariaDB, Config{Prefix: "a`b"}), false},
 		"repeatable read, prefix": {New(guarded, MariaDB, Config{Isolation: sql.LevelRepeatableRead, Prefix: "a_"}), true},
 	} {
-		if err := c.store.Validate(); (err == nil) != c.ok {
+		if err := c.store.backend.Validate(); (err == nil) != c.ok {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

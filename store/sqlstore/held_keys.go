@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -18,15 +18,14 @@ import (
 // keysInStatement is how many ordering keys one statement looks up.
 const keysInStatement = 500
 
-// HeldKeys implements yekbar.HoldingStore.
-func (s *Store) HeldKeys(ctx context.Context, consumer string) (keys []string, err error) {
+// HeldKeys implements storage.Backend.
+func (s *backend) HeldKeys(ctx context.Context, consumer string, filter storage.KeyFilter) (keys []string, err error) {
 	add := func(rows *sql.Rows) error {
 		var key string
 		err := rows.Scan(query.Encoded(&key))
 		keys = append(keys, key)
 		return err
 	}
-	filter := abilities.KeyFilterOf(ctx)
 	if len(filter.Among) == 0 {
 		text, args := s.firstKeys(consumer, cmp.Or(filter.Limit, math.MaxInt32))
 		err = s.read(ctx, add, text, args...)
@@ -49,7 +48,7 @@ func (s *Store) HeldKeys(ctx context.Context, consumer string) (keys []string, e
 
 // firstKeys selects up to limit held keys. It goes from key to key in the index, and
 // doesn't read the messages that wait. MariaDB can do that only for GROUP BY.
-func (s *Store) firstKeys(consumer string, limit int) (text string, args []any) {
+func (s *backend) firstKeys(consumer string, limit int) (text string, args []any) {
 	if s.dialect == MariaDB {
 		return query.Clauses(
 			"SELECT h.ordering_key",
@@ -79,13 +78,13 @@ func (s *Store) firstKeys(consumer string, limit int) (text string, args []any) 
 }
 
 // orderedOf is the part of a query that selects a consumer's ordered messages as e.
-func (s *Store) orderedOf(consumer string) string {
+func (s *backend) orderedOf(consumer string) string {
 	return "FROM " + s.sql.held + " e " + s.heldIndex("order") + " WHERE e.consumer_name = " + consumer + " AND e." + s.sql.IsOrdered()
 }
 
 // heldIndex follows the table of held messages, and names the index that a query must use.
 // With old statistics, SQLite would prefer another one too.
-func (s *Store) heldIndex(name string) string {
+func (s *backend) heldIndex(name string) string {
 	if s.dialect == SQLite {
 		return `INDEXED BY "` + s.names.Bare(schema.SQLite, schema.HeldMessages) + "_" + name + `"`
 	}
@@ -95,7 +94,7 @@ func (s *Store) heldIndex(name string) string {
 // firstOfKey is a subquery for columns of the first held message of a key. It reads one
 // entry of the index. With any other ORDER BY, one of the databases sorts all messages of
 // the key. So does MySQL if consumer is a column.
-func (s *Store) firstOfKey(columns, consumer, hash string) string {
+func (s *backend) firstOfKey(columns, consumer, hash string) string {
 	ofKey := "e.key_hash = " + hash + " ORDER BY e.key_hash, e.position"
 	switch s.dialect {
 	case PostgreSQL: // with = it might read the index of the positions until it meets the key
@@ -109,7 +108,7 @@ func (s *Store) firstOfKey(columns, consumer, hash string) string {
 
 // headsOf is the part of a query that selects the first held message of each key as h.
 // Only PostgreSQL takes an empty list.
-func (s *Store) headsOf(consumer string, hashes []string) (from string, args []any) {
+func (s *backend) headsOf(consumer string, hashes []string) (from string, args []any) {
 	if s.dialect == PostgreSQL {
 		values := make([]any, len(hashes))
 		for i, hash := range hashes {

@@ -10,8 +10,8 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-// Held implements yekbar.OperatorStore. It reads in pages of 20.
-func (s *Store) Held(ctx context.Context, f yekbar.HeldFilter) iter.Seq2[*yekbar.HeldMessage, error] {
+// Held implements storage.Backend. It reads in pages of 20.
+func (s *backend) Held(ctx context.Context, f yekbar.HeldFilter) iter.Seq2[*yekbar.HeldMessage, error] {
 	return query.Pages(f.Limit, query.MessagePage, func(n int) ([]*yekbar.HeldMessage, error) {
 		hs, err := s.heldPage(ctx, f, n)
 		if err != nil {
@@ -24,7 +24,7 @@ func (s *Store) Held(ctx context.Context, f yekbar.HeldFilter) iter.Seq2[*yekbar
 	})
 }
 
-func (s *Store) heldPage(ctx context.Context, f yekbar.HeldFilter, n int) ([]*yekbar.HeldMessage, error) {
+func (s *backend) heldPage(ctx context.Context, f yekbar.HeldFilter, n int) ([]*yekbar.HeldMessage, error) {
 	newest, args := s.sql.NewestHeld(f, n)
 	return query.All(s.reader(ctx), func(rows *sql.Rows) (*yekbar.HeldMessage, error) {
 		return scanHeld(rows)

@@ -16,7 +16,7 @@ import (
 
 // readHolds returns held messages with their IDs and the fields of HoldVersion, oldest
 // first. In the clause, the table is h.
-func (s *Store) readHolds(run query.Func, clause string, args ...any) (hs []*yekbar.HeldMessage, err error) {
+func (s *backend) readHolds(run query.Func, clause string, args ...any) (hs []*yekbar.HeldMessage, err error) {
 	hs, err = query.All(run, func(rows *sql.Rows) (*yekbar.HeldMessage, error) {
 		var h yekbar.HeldMessage
 		var at query.Instant

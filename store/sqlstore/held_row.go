@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -18,12 +19,12 @@ func (t *transaction) writeHeld(h *yekbar.HeldMessage, position *int64) error {
 }
 
 // insertHeld returns the statement of writeHeld.
-func (s *Store) insertHeld(h *yekbar.HeldMessage, position *int64) (text string, args []any) {
+func (s *backend) insertHeld(h *yekbar.HeldMessage, position *int64) (text string, args []any) {
 	r := s.heldRow(h, position)
 	return r.insert(s.sql.held, 1), r.args
 }
 
-func (s *Store) heldRow(h *yekbar.HeldMessage, position *int64) (r newRow) {
+func (s *backend) heldRow(h *yekbar.HeldMessage, position *int64) (r newRow) {
 	m, d, set := &h.Message, s.sql, r.set
 	if position != nil {
 		set("position", "?", *position)
@@ -100,6 +101,6 @@ func scanHeld(rows *sql.Rows, more ...any) (*yekbar.HeldMessage, error) {
 		return nil, fmt.Errorf("read held message %q of consumer %q: %w", h.MessageID, h.Consumer, err)
 	}
 	h.At, h.Due, m.Time = at.Time, due.Time, schema.DecodeTime(eventTime)
-	h.Version = h.ContentVersion()
+	h.Version = storage.ContentVersion(&h)
 	return &h, nil
 }

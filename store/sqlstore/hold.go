@@ -15,8 +15,8 @@ import (
 // A held message is one that the database keeps: it is parked until its next
 // attempt, or dead until a person decides.
 
-// Hold implements yekbar.HoldingStore.
-func (s *Store) Hold(ctx context.Context, h *yekbar.HeldMessage) (held bool, err error) {
+// Hold implements storage.Backend.
+func (s *backend) Hold(ctx context.Context, h *yekbar.HeldMessage, version yekbar.Version) (held bool, err error) {
 	if h.State != yekbar.StateParked && h.State != yekbar.StateDead {
 		return false, fmt.Errorf("sqlstore: hold message %q of consumer %q: its state is %q; use %q or %q", h.MessageID, h.Consumer, h.State, yekbar.StateParked, yekbar.StateDead)
 	}
@@ -24,7 +24,7 @@ func (s *Store) Hold(ctx context.Context, h *yekbar.HeldMessage) (held bool, err
 	// Commit even if the message turns out to be applied. That COMMIT waits until a synchronous
 	// standby has the message's claim.
 	err = s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
-		held, err = t.hold(h)
+		held, err = t.hold(h, version)
 		return true, err
 	})
 	if err != nil {
@@ -39,16 +39,15 @@ func (s *Store) Hold(ctx context.Context, h *yekbar.HeldMessage) (held bool, err
 	return held, nil
 }
 
-// hold writes a message and its claim, by the rules of yekbar.HoldingStore.
-func (t *transaction) hold(h *yekbar.HeldMessage) (held bool, err error) {
-	want := storage.WantedVersion(t.ctx)
+// hold writes a message and its claim, by the rules of storage.Backend.
+func (t *transaction) hold(h *yekbar.HeldMessage, want yekbar.Version) (held bool, err error) {
 	fresh, err := t.claimToHold(h, want)
 	if err != nil {
 		return false, err
 	}
 
 	// The caller wants to replace a certain held message, but that message is gone.
-	expectsHeld := want != "" && want != storage.Unclaimed
+	expectsHeld := want != storage.AnyVersion && want != storage.Unclaimed
 	if fresh && expectsHeld {
 		return false, yekbar.ErrChanged
 	}
@@ -64,10 +63,10 @@ func (t *transaction) hold(h *yekbar.HeldMessage) (held bool, err error) {
 		switch {
 		case state == "":
 			return false, errClaimGone
-		case want != "":
-			// With storage.IfVersion, the version decides instead of the state.
+		case want != storage.AnyVersion:
+			// The version decides instead of the state.
 			stored, err := t.lockHeld(h.Consumer, h.MessageID)
-			if err = cmp.Or(err, want.Check(stored)); err != nil {
+			if err = cmp.Or(err, storage.CheckVersion(want, stored)); err != nil {
 				return false, err
 			}
 		case state == yekbar.StateDead:

@@ -94,8 +94,8 @@ func (k *Keyspace) ShardOf(ctx context.Context, tenant string) (string, error) {
 // change: a shard accepts rows of any tenant, and routed queries would never find them.
 //
 // If Vitess doesn't answer, the error is yekbar.ErrUnavailable, so the message waits.
-func (k *Keyspace) Check(ctx context.Context, s *Store, tenant string) error {
-	here, err := s.vitessTarget(ctx)
+func (k *Keyspace) Check(ctx context.Context, store *Store, tenant string) error {
+	here, err := store.backend.vitessTarget(ctx)
 	if err != nil {
 		return err
 	}

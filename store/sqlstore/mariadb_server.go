@@ -25,7 +25,7 @@ type flavor struct {
 
 // flavorOver asks the server over q, unless a connection has told the flavor before. It then
 // also asks for the settings of the session.
-func (s *Store) flavorOver(ctx context.Context, q querier) (flavor, error) {
+func (s *backend) flavorOver(ctx context.Context, q querier) (flavor, error) {
 	if f := s.flavor.Load(); f != nil {
 		return *f, nil
 	}

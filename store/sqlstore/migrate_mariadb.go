@@ -30,7 +30,7 @@ const migrationSessionVitess = "SET ddl_strategy = 'direct', SESSION innodb_lock
 // migrateMariaDB works without a transaction, because MariaDB and MySQL commit
 // after each statement that changes a table. After a failure the next try
 // repeats the migration, see dberr.AlreadyMigrated.
-func (s *Store) migrateMariaDB(ctx context.Context, target targetFunc) (begun bool, err error) {
+func (s *backend) migrateMariaDB(ctx context.Context, target targetFunc) (begun bool, err error) {
 	return s.withMigrationLockMariaDB(ctx, func(ctx context.Context, conn *sql.Conn) error {
 		return s.migrateLockedMariaDB(ctx, conn, target)
 	})
@@ -38,7 +38,7 @@ func (s *Store) migrateMariaDB(ctx context.Context, target targetFunc) (begun bo
 
 // withMigrationLockMariaDB calls change in a session that has the lock. begun is false if it
 // failed before that.
-func (s *Store) withMigrationLockMariaDB(ctx context.Context, change func(context.Context, *sql.Conn) error) (begun bool, err error) {
+func (s *backend) withMigrationLockMariaDB(ctx context.Context, change func(context.Context, *sql.Conn) error) (begun bool, err error) {
 	ctx = yekbar.Outside(ctx)
 	conn, err := s.db.Conn(ctx)
 	if err != nil {
@@ -80,7 +80,7 @@ func (s *Store) withMigrationLockMariaDB(ctx context.Context, change func(contex
 	return true, nil
 }
 
-func (s *Store) migrateLockedMariaDB(ctx context.Context, conn *sql.Conn, target targetFunc) error {
+func (s *backend) migrateLockedMariaDB(ctx context.Context, conn *sql.Conn, target targetFunc) error {
 	m, err := s.planMigration(ctx, conn, target)
 	if err != nil || len(m.statements) == 0 {
 		return err
@@ -107,7 +107,7 @@ func (s *Store) migrateLockedMariaDB(ctx context.Context, conn *sql.Conn, target
 
 // lockMigrationMariaDB waits for other processes that migrate. It takes no lock on Percona
 // XtraDB Cluster, which forbids GET_LOCK because the lock would not reach the other nodes.
-func (s *Store) lockMigrationMariaDB(ctx context.Context, conn *sql.Conn, f flavor) (unlock func(), err error) {
+func (s *backend) lockMigrationMariaDB(ctx context.Context, conn *sql.Conn, f flavor) (unlock func(), err error) {
 	if f.galera && !f.mariadb {
 		return func() {}, nil
 	}

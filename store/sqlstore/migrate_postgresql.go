@@ -46,7 +46,7 @@ func (t *transaction) beginStep(step *pgsteps.Step, failed int) error {
 }
 
 // finishStep does the rest, after COMMIT.
-func (s *Store) finishStep(ctx context.Context, step *pgsteps.Step) error {
+func (s *backend) finishStep(ctx context.Context, step *pgsteps.Step) error {
 	if step.Outside == "" {
 		if step.Inside == "" && !wait.For(ctx, buildPoll) {
 			return fmt.Errorf("sqlstore: wait for another session, which builds an index of Yekbar's tables, vacuums one, or waits for an advisory lock: %w", ctx.Err())
@@ -67,7 +67,7 @@ func (s *Store) finishStep(ctx context.Context, step *pgsteps.Step) error {
 	return nil
 }
 
-func (s *Store) stepFailed(ctx context.Context, step *pgsteps.Step, err error) error {
+func (s *backend) stepFailed(ctx context.Context, step *pgsteps.Step, err error) error {
 	if err == nil {
 		return nil
 	}

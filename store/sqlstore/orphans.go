@@ -72,7 +72,7 @@ func (t *transaction) rememberOrphan() {
 // If the server refuses to end an orphan, the store doesn't try again: it lacks the
 // rights. After any other error it tries again in its next transaction, because
 // this connection may be dead too.
-func (s *Store) endOrphans(t *transaction) {
+func (s *backend) endOrphans(t *transaction) {
 	list := s.orphans.take()
 	if len(list) == 0 {
 		return

@@ -59,7 +59,7 @@ type comparison struct {
 
 // SameDatabase is for yekbar.CheckOtherPool. It reports whether a pool leads to the store's
 // database, and remembers that. A pool that doesn't answer counts as one of another database.
-func (s *Store) SameDatabase(ctx context.Context, pool any, ask func(ctx context.Context, query string) (string, error)) bool {
+func (s *backend) SameDatabase(ctx context.Context, pool any, ask func(ctx context.Context, query string) (string, error)) bool {
 	c := s.otherPools.get(pool)
 	resting := c.tries >= quickTries && time.Since(c.triedAt) < retryPause
 	if c.decided || resting {
@@ -75,15 +75,15 @@ func (s *Store) SameDatabase(ctx context.Context, pool any, ask func(ctx context
 	return same
 }
 
-// OnlyReads is for yekbar.CheckOtherPool, after [Store.SameDatabase]. It reports whether a statement
+// OnlyReads is for yekbar.CheckOtherPool, after SameDatabase. It reports whether a statement
 // on that pool may pass as a read. From doesn't see the statements of a transaction. So a
 // transaction passes only if the server would refuse a change, because it or its pool is read-only.
-func (s *Store) OnlyReads(pool any, statement string) bool {
+func (s *backend) OnlyReads(pool any, statement string) bool {
 	access := sqlscan.AccessOf(s.dialect.schema(), statement)
 	return access == sqlscan.Reads || (access == sqlscan.MayWrite && s.otherPools.get(pool).readOnly)
 }
 
-func (s *Store) isReadOnly(ctx context.Context, ask func(context.Context, string) (string, error)) (_ bool, err error) {
+func (s *backend) isReadOnly(ctx context.Context, ask func(context.Context, string) (string, error)) (_ bool, err error) {
 	for _, query := range readOnlyQueries[s.dialect] {
 		var setting string
 		if setting, err = ask(ctx, query); err == nil {
@@ -93,7 +93,7 @@ func (s *Store) isReadOnly(ctx context.Context, ask func(context.Context, string
 	return false, err
 }
 
-func (s *Store) comparePlaces(ctx context.Context, ask func(context.Context, string) (string, error)) (same bool, err error) {
+func (s *backend) comparePlaces(ctx context.Context, ask func(context.Context, string) (string, error)) (same bool, err error) {
 	place, err := ask(ctx, placeQueries[s.dialect])
 	if err != nil || place == "" {
 		return false, err
@@ -111,7 +111,7 @@ func (s *Store) comparePlaces(ctx context.Context, ask func(context.Context, str
 
 // rereadPlace is readPlace for a handler, which holds a connection of the store's pool. All others
 // may be in use too, so it waits only briefly, and the query goes on without it.
-func (s *Store) rereadPlace(ctx context.Context) (place string, err error) {
+func (s *backend) rereadPlace(ctx context.Context) (place string, err error) {
 	answer := make(chan string, 1)
 	go func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
@@ -130,7 +130,7 @@ func (s *Store) rereadPlace(ctx context.Context) (place string, err error) {
 }
 
 // readPlace asks which database the store has, and remembers the answer.
-func (s *Store) readPlace(ctx context.Context, conn querier) (place string, err error) {
+func (s *backend) readPlace(ctx context.Context, conn querier) (place string, err error) {
 	if err := conn.QueryRowContext(ctx, placeQueries[s.dialect]).Scan(&place); err != nil {
 		return "", err
 	}

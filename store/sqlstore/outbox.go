@@ -12,30 +12,25 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/initialrows"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlsize"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/relayqueue"
 )
 
-var (
-	_ outbox.Backend = (*Store)(nil)
-	_ outbox.Session = (*txSession)(nil)
-)
+// OutboxBell implements storage.Backend.
+func (s *backend) OutboxBell() *outboxtable.Bell { return &s.bell }
 
-// OutboxBell implements outbox.Backend.
-func (s *Store) OutboxBell() *outbox.Bell { return &s.bell }
+// OutboxAdded implements storage.Backend.
+func (s *backend) OutboxAdded() { s.bell.Ring() }
 
-// OutboxAdded implements outbox.Backend.
-func (s *Store) OutboxAdded() { s.bell.Ring() }
+// OutboxQueue implements storage.Backend. The queue is also an
+// outboxtable.Queue, an outboxtable.Queue and an outboxtable.Queue.
+func (s *backend) OutboxQueue() outboxtable.Queue { return s.queue() }
 
-// OutboxQueue implements outbox.Backend. The queue is also an
-// outbox.BacklogQueue, an outbox.OperatorQueue and an outbox.RestoreQueue.
-func (s *Store) OutboxQueue() outbox.Queue { return s.queue() }
+func (s *backend) queue() relayqueue.Queue { return relayqueue.New(runner{s}, s.sql.Dialect, &s.bell) }
 
-func (s *Store) queue() relayqueue.Queue { return relayqueue.New(runner{s}, s.sql.Dialect, &s.bell) }
-
-// Installation implements outbox.Session.
+// Installation implements storage.Session.
 func (s *txSession) Installation(ctx context.Context) (string, error) {
 	if id := s.store.installation.Load(); id != nil {
 		return *id, nil
@@ -58,14 +53,14 @@ func (s *txSession) Installation(ctx context.Context) (string, error) {
 
 // ForgetInstallation is for yekbartest.Reset. It makes the store read the installation's ID
 // again, and changes nothing in the database.
-func (s *Store) ForgetInstallation() { s.installation.Store(nil) }
+func (s *backend) ForgetInstallation() { s.installation.Store(nil) }
 
 // addedAtOnce is how many rows one INSERT has at most: SQLite allows 32,766
 // arguments.
 const addedAtOnce = 500
 
-// AddOutbox implements outbox.Session.
-func (s *txSession) AddOutbox(ctx context.Context, a outbox.Addition) error {
+// AddOutbox implements storage.Session.
+func (s *txSession) AddOutbox(ctx context.Context, a outboxtable.Addition) error {
 	if err := s.keepOnOneShard(ctx); err != nil {
 		return err
 	}
@@ -89,7 +84,7 @@ func (s *txSession) AddOutbox(ctx context.Context, a outbox.Addition) error {
 	return nil
 }
 
-// FindAdded implements outbox.Session.
+// FindAdded implements storage.Session.
 func (s *txSession) FindAdded(ctx context.Context, m *yekbar.Message) ([]*yekbar.Message, error) {
 	defer s.ownRole(ctx)()
 	found, err := s.queryAdded(ctx, m)
@@ -125,7 +120,7 @@ func scanAdded(rows *sql.Rows) (*yekbar.Message, error) {
 	return m, nil
 }
 
-// Transaction implements outbox.Session.
+// Transaction implements storage.Session.
 func (s *txSession) Transaction() any { return s.tx }
 
 // ringAfterCommit lets the store's transaction ring the bell after COMMIT. If the

@@ -15,7 +15,7 @@ import (
 
 // ParkAll is for Yekbar's workers. It parks those of a consumer's messages that have no claim, in
 // one transaction, and returns the old claims of the others. wait limits the wait for copies in flight.
-func (s *Store) ParkAll(ctx context.Context, messages []*yekbar.HeldMessage, wait time.Duration) (claimed []yekbar.Claimed, err error) {
+func (s *backend) ParkAll(ctx context.Context, messages []*yekbar.HeldMessage, wait time.Duration) (claimed []yekbar.Claimed, err error) {
 	if len(messages) == 0 {
 		return nil, nil
 	}

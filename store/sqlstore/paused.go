@@ -19,9 +19,9 @@ type pauseAnswer struct {
 	err    error // a row that can't be decoded is only its own consumer's trouble
 }
 
-// Paused implements yekbar.OperatorStore. If several consumers work with this store, calls at
+// Paused implements storage.Backend. If several consumers work with this store, calls at
 // the same moment share one statement. It is sent after the last of them has begun.
-func (s *Store) Paused(ctx context.Context, consumer string) (by yekbar.Actor, paused bool, err error) {
+func (s *backend) Paused(ctx context.Context, consumer string) (by yekbar.Actor, paused bool, err error) {
 	a, err := s.askPause(ctx, consumer)
 	if err = cmp.Or(err, a.err); err != nil {
 		return yekbar.Actor{}, false, fmt.Errorf("sqlstore: read whether consumer %q is paused: %w", consumer, err)
@@ -30,7 +30,7 @@ func (s *Store) Paused(ctx context.Context, consumer string) (by yekbar.Actor, p
 }
 
 // askPause doesn't join a glance, because a lock on the held messages must not hide a pause.
-func (s *Store) askPause(ctx context.Context, consumer string) (pauseAnswer, error) {
+func (s *backend) askPause(ctx context.Context, consumer string) (pauseAnswer, error) {
 	if s.searches.HasCompany(consumer) {
 		return s.pauses.Ask(ctx, consumer, s.readPauses)
 	}
@@ -42,7 +42,7 @@ func (s *Store) askPause(ctx context.Context, consumer string) (pauseAnswer, err
 	return answers[0], nil
 }
 
-func (s *Store) readPauses(ctx context.Context, consumers []string) (answers []pauseAnswer, err error) {
+func (s *backend) readPauses(ctx context.Context, consumers []string) (answers []pauseAnswer, err error) {
 	found := map[string]pauseAnswer{}
 	add := func(rows *sql.Rows) error {
 		var consumer string
@@ -66,7 +66,7 @@ func (s *Store) readPauses(ctx context.Context, consumers []string) (answers []p
 	return answers, nil
 }
 
-func (s *Store) selectPauses(consumers []string) (text string, args []any) {
+func (s *backend) selectPauses(consumers []string) (text string, args []any) {
 	for _, consumer := range consumers {
 		args = append(args, consumer)
 	}

@@ -17,7 +17,7 @@ type poolWait struct{ nanoseconds atomic.Int64 }
 
 // Pool is for Yekbar's workers, which divide the connections of a pool among them. It returns the
 // *sql.DB and its limit, or 0 if there is nothing to divide: SQLite has one writer.
-func (s *Store) Pool() (pool any, connections int) {
+func (s *backend) Pool() (pool any, connections int) {
 	if s.dialect == SQLite {
 		return s.db, 0
 	}
@@ -25,7 +25,7 @@ func (s *Store) Pool() (pool any, connections int) {
 }
 
 // connect takes a connection from the pool.
-func (s *Store) connect(ctx context.Context) (*sql.Conn, error) {
+func (s *backend) connect(ctx context.Context) (*sql.Conn, error) {
 	// Unless the pool is exhausted it may open a connection. That takes time
 	// too, but the pool doesn't count it as a wait.
 	if s.exhausted() != nil {
@@ -57,12 +57,12 @@ func (w *ownWait) record() {
 
 // othersWaited returns how long everybody but the stores has waited for
 // connections of the pool.
-func (s *Store) othersWaited() time.Duration {
+func (s *backend) othersWaited() time.Duration {
 	return s.db.Stats().WaitDuration - time.Duration(s.poolWait.nanoseconds.Load())
 }
 
 // exhausted returns a *yekbar.BusyError if the pool has no connection left.
-func (s *Store) exhausted() error {
+func (s *backend) exhausted() error {
 	if stats := s.db.Stats(); stats.MaxOpenConnections > 0 && stats.InUse >= stats.MaxOpenConnections {
 		return &yekbar.BusyError{Connections: stats.MaxOpenConnections}
 	}
@@ -70,7 +70,7 @@ func (s *Store) exhausted() error {
 }
 
 // connectError explains why the pool gave no connection.
-func (s *Store) connectError(ctx context.Context, err error) error {
+func (s *backend) connectError(ctx context.Context, err error) error {
 	class := s.classifyBegin(ctx, nil, err)
 	if class == nil && !dberr.FromServer(err) {
 		class = yekbar.ErrUnavailable

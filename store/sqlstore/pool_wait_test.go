@@ -31,7 +31,7 @@ func TestTheStoresWaitIsItsOwnDuringAPing(t *testing.T) {
 		db := sql.OpenDB(Guard(slowPing{}))
 		defer db.Close()
 		db.SetMaxOpenConns(1)
-		s := New(db, PostgreSQL, Config{})
+		s := &New(db, PostgreSQL, Config{}).backend
 
 		first := must.Get(s.connect(t.Context()))
 		second := make(chan *sql.Conn)

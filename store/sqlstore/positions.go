@@ -15,8 +15,8 @@ import (
 // savedAtOnce is how many positions one statement saves at most.
 const savedAtOnce = 200
 
-// SavePositions implements yekbar.PositionStore.
-func (s *Store) SavePositions(ctx context.Context, consumer string, positions map[string]string) error {
+// SavePositions implements storage.Backend.
+func (s *backend) SavePositions(ctx context.Context, consumer string, positions map[string]string) error {
 	if len(positions) == 0 {
 		return nil
 	}
@@ -48,8 +48,8 @@ func (t *transaction) savePositions(consumer string, partitions []string, positi
 	), args...)
 }
 
-// Positions implements yekbar.PositionStore.
-func (s *Store) Positions(ctx context.Context, consumer string) (map[string]string, error) {
+// Positions implements storage.Backend.
+func (s *backend) Positions(ctx context.Context, consumer string) (map[string]string, error) {
 	positions := make(map[string]string)
 	err := s.read(ctx, func(rows *sql.Rows) error {
 		var partition, position string

@@ -11,7 +11,7 @@ import (
 
 // AssumeCalledSince is for yekbar recover. It records that the call of a held effect may
 // have begun at any time from since until now, unless the effect has an answer.
-func (s *Store) AssumeCalledSince(ctx context.Context, consumer, messageID string, since time.Time) error {
+func (s *backend) AssumeCalledSince(ctx context.Context, consumer, messageID string, since time.Time) error {
 	err := s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
 		if _, err := t.lockClaim(consumer, messageID); err != nil {
 			return false, err
@@ -38,7 +38,7 @@ func (s *Store) AssumeCalledSince(ctx context.Context, consumer, messageID strin
 
 // PauseRelays is for yekbar pause --all. It takes all lanes of the outbox from the relays,
 // or frees them again. A running relay notices that when it renews its lease.
-func (s *Store) PauseRelays(ctx context.Context, paused bool) error {
+func (s *backend) PauseRelays(ctx context.Context, paused bool) error {
 	if !paused {
 		return s.queue().Leave(ctx, recovery.NoRelay)
 	}

@@ -27,7 +27,7 @@ const (
 // moveAll moves the rows of a former name to the new one, in batches. If
 // several processes do so at the same time, the row of the former name is their
 // lock.
-func (s *Store) moveAll(ctx context.Context, former, name string) error {
+func (s *backend) moveAll(ctx context.Context, former, name string) error {
 	moves := []func(*transaction, string, string) (int, error){(*transaction).moveClaims, (*transaction).moveAttempts, (*transaction).movePositions}
 	if ok, err := s.reachesEntities(ctx); err != nil {
 		return err

@@ -9,14 +9,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // finishRenames moves the rows of all former names, unless their workers may still need them.
-func (s *Store) finishRenames(ctx context.Context, r yekbar.Registration) error {
+func (s *backend) finishRenames(ctx context.Context, r storage.Registration) error {
 	waitsSince := map[string]time.Time{}
 	err := s.read(ctx, func(rows *sql.Rows) error {
 		var name string
@@ -49,7 +49,7 @@ func (s *Store) finishRenames(ctx context.Context, r yekbar.Registration) error 
 }
 
 // endWait allows the move from a name that was paused at since, or returns settings.ErrMoveWaits.
-func (s *Store) endWait(ctx context.Context, former string, r yekbar.Registration, since time.Time) error {
+func (s *backend) endWait(ctx context.Context, former string, r storage.Registration, since time.Time) error {
 	if r.PauseFirst {
 		return settings.ErrMoveWaits
 	}
@@ -66,7 +66,7 @@ func (t *transaction) allowMove(former, name string) error {
 }
 
 // sqlClaimLock names the advisory lock that transactions share after the SQL function claim.
-func (s *Store) sqlClaimLock(consumer string) string {
+func (s *backend) sqlClaimLock(consumer string) string {
 	return "yekbar claim " + s.names.SchemaName() + " " + consumer
 }
 

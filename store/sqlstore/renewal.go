@@ -5,15 +5,13 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-var _ abilities.RenewalStore = (*Store)(nil)
-
 // RenewLease is for Yekbar's workers. It extends the lease of a parked message.
-func (s *Store) RenewLease(ctx context.Context, l abilities.Lease, lease time.Duration) (due time.Time, err error) {
+func (s *backend) RenewLease(ctx context.Context, l storage.Lease, lease time.Duration) (due time.Time, err error) {
 	d := s.sql
 	err = s.briefTx(ctx, func(t *transaction) (commit bool, err error) {
 		var stored, now query.Instant

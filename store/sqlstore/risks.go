@@ -12,12 +12,12 @@ import (
 // Risks returns the settings of this program that can lose or double a change. Workers, relays
 // and HTTP handlers ask every few minutes, and warn of them. yekbar doctor can't see these
 // settings over its own connection, because they may come from a role or a URL.
-func (s *Store) Risks(ctx context.Context) ([]yekbar.Warning, error) {
+func (s *backend) Risks(ctx context.Context) ([]yekbar.Warning, error) {
 	return s.sharedReads.risks.Ask(ctx, struct{}{}, gather.Once(s.readRisks))
 }
 
 // readRisks asks the database for the answer of Risks.
-func (s *Store) readRisks(ctx context.Context) (risks []yekbar.Warning, err error) {
+func (s *backend) readRisks(ctx context.Context) (risks []yekbar.Warning, err error) {
 	target, err := s.vitessTarget(ctx)
 	var statement, text, mend string
 	switch {

@@ -8,13 +8,13 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
-	"github.com/yekbar-go/yekbar/internal/run/sessions"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
 // Bind implements yekbar.Store.
-func (s *Store) Bind(tx *sql.Tx) (yekbar.Session, error) {
+func (s *backend) Bind(tx *sql.Tx) (yekbar.Session, error) {
 	if tx == nil {
 		return nil, errors.New("sqlstore: Bind: the *sql.Tx is nil")
 	}
@@ -27,7 +27,7 @@ func (s *Store) Bind(tx *sql.Tx) (yekbar.Session, error) {
 // A txSession writes Yekbar's rows in an open transaction: the store's own, as a
 // handler gets it, or one that the caller began.
 type txSession struct {
-	store *Store
+	store *backend
 	tx    *sql.Tx
 }
 
@@ -64,10 +64,7 @@ func (s *txSession) SetResult(ctx context.Context, c yekbar.Claim, result []byte
 }
 
 // The consumer asks for these methods at run time.
-var (
-	_ sessions.Executor[yekbar.Statement] = (*txSession)(nil)
-	_ sessions.UseWatcher                 = (*txSession)(nil)
-)
+var _ storage.StatementSession = (*txSession)(nil)
 
 // WatchUse returns a function that reports whether the transaction was used since, or may
 // have been. The consumer finds handlers with it that ignore a message without saying so.
@@ -120,7 +117,7 @@ func (s *txSession) failed(what, table string, err error) error {
 
 // transactionOf returns the store's transaction that a handler uses as tx. It
 // returns nil if the caller began tx.
-func (s *Store) transactionOf(tx *sql.Tx) *transaction {
+func (s *backend) transactionOf(tx *sql.Tx) *transaction {
 	if t := runningTransaction(tx); t != nil && t.store == s {
 		return t
 	}

@@ -13,7 +13,7 @@ import (
 // another ID, because a running handler had the claim own. If that claim doesn't exist now, the
 // stand-in becomes the parked message. Otherwise it is deleted, unless conflict returns an error for
 // the stored claim.
-func (s *Store) EndStandIn(ctx context.Context, standInID string, own yekbar.Claim, conflict func(yekbar.Claimed) error) error {
+func (s *backend) EndStandIn(ctx context.Context, standInID string, own yekbar.Claim, conflict func(yekbar.Claimed) error) error {
 	err := s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
 		return t.endStandIn(standInID, own, conflict)
 	})

@@ -11,14 +11,14 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-var _ yekbar.StandbyStore = (*Store)(nil)
+var _ yekbar.StandbyStore = (*backend)(nil)
 
 // standbyMemory is how long the store believes that there is no synchronous standby. It is
 // shorter than commitTimeout, so a new one is known before a COMMIT gives up waiting for it.
 const standbyMemory = 10 * time.Second
 
 // noteStandby remembers an answer to query.HasStandby.
-func (s *Store) noteStandby(has bool) {
+func (s *backend) noteStandby(has bool) {
 	if until := time.Now().Add(standbyMemory); !has {
 		s.noStandbyUntil.Store(&until)
 	}
@@ -26,7 +26,7 @@ func (s *Store) noteStandby(has bool) {
 
 // AwaitStandby implements yekbar.StandbyStore. It takes the weakest lock on the claims. That
 // is a write to the log, so the statement's own COMMIT waits for the standby.
-func (s *Store) AwaitStandby(ctx context.Context, claims []yekbar.Claim) error {
+func (s *backend) AwaitStandby(ctx context.Context, claims []yekbar.Claim) error {
 	if until := s.noStandbyUntil.Load(); s.dialect != PostgreSQL || len(claims) == 0 || (until != nil && time.Now().Before(*until)) {
 		return nil
 	}

@@ -134,7 +134,7 @@ func (s *txSession) setOneShard(ctx context.Context) error {
 
 // Shard returns the store's target, such as "shop:-80", if that is one of several shards of
 // Vitess. Otherwise it returns "".
-func (s *Store) Shard(ctx context.Context) (string, error) {
+func (s *backend) Shard(ctx context.Context) (string, error) {
 	target, err := s.vitessTarget(ctx)
 	if target == nil || !target.Partial() {
 		return "", err
@@ -143,7 +143,7 @@ func (s *Store) Shard(ctx context.Context) (string, error) {
 }
 
 // vitessTarget returns nil if the server is not Vitess. After the first claim it needs no connection.
-func (s *Store) vitessTarget(ctx context.Context) (*vitess.Target, error) {
+func (s *backend) vitessTarget(ctx context.Context) (*vitess.Target, error) {
 	if s.dialect != MariaDB || s.db == nil {
 		return nil, nil
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/gather"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -39,18 +40,18 @@ type watermarkCalls struct {
 	waiter sync.Mutex
 }
 
-// Watermark implements yekbar.RetentionStore. Simultaneous calls share one transaction.
-func (s *Store) Watermark(ctx context.Context, consumer string, retention time.Duration) (yekbar.Window, error) {
+// Watermark implements storage.Backend. Simultaneous calls share one transaction.
+func (s *backend) Watermark(ctx context.Context, consumer string, retention time.Duration) (storage.Window, error) {
 	c, err := s.moveWatermark(ctx, watermarkCall{consumer, retention})
 	if err != nil {
-		return yekbar.Window{}, fmt.Errorf("sqlstore: read the watermark of consumer %q: %w", consumer, err)
+		return storage.Window{}, fmt.Errorf("sqlstore: read the watermark of consumer %q: %w", consumer, err)
 	}
 	s.pruning.noteWatermark(c)
-	return yekbar.Window{Watermark: c.pruning.Watermark, Now: c.now}, nil
+	return storage.Window{Watermark: c.pruning.Watermark, Now: c.now}, nil
 }
 
 // moveWatermark returns the consumer's row after the move.
-func (s *Store) moveWatermark(ctx context.Context, call watermarkCall) (consumerRow, error) {
+func (s *backend) moveWatermark(ctx context.Context, call watermarkCall) (consumerRow, error) {
 	if err := checkName("consumer", call.consumer, maxConsumer); err != nil {
 		return consumerRow{}, err
 	}
@@ -85,7 +86,7 @@ func (s *Store) moveWatermark(ctx context.Context, call watermarkCall) (consumer
 }
 
 // moveOneWatermark waits for the consumer's row, or inserts it.
-func (s *Store) moveOneWatermark(ctx context.Context, call watermarkCall) (c consumerRow, err error) {
+func (s *backend) moveOneWatermark(ctx context.Context, call watermarkCall) (c consumerRow, err error) {
 	err = s.ownTx(ctx, func(t *transaction) (commit bool, err error) {
 		if c, err = t.lockConsumer(call.consumer); err != nil {
 			return false, err
@@ -98,7 +99,7 @@ func (s *Store) moveOneWatermark(ctx context.Context, call watermarkCall) (c con
 
 // moveFreeWatermarks returns a row for each call, or nil if that row is locked or missing. It waits
 // for no row. So a consumer that is pruned or renamed holds up no other, and nothing can deadlock.
-func (s *Store) moveFreeWatermarks(ctx context.Context, calls []watermarkCall) ([]*consumerRow, error) {
+func (s *backend) moveFreeWatermarks(ctx context.Context, calls []watermarkCall) ([]*consumerRow, error) {
 	var names []any
 	for _, call := range calls[:min(len(calls), mostWatermarks)] {
 		names = append(names, call.consumer)

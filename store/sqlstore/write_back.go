@@ -15,7 +15,7 @@ import (
 // decides that. The guard shows it the handler's statements, and the store begins at the level that
 // the consumer asks for.
 
-func (s *Store) watchWriteBack(ctx context.Context) sqlscan.WriteBack {
+func (s *backend) watchWriteBack(ctx context.Context) sqlscan.WriteBack {
 	return sqlscan.WatchWriteBack(ctx, s.dialect.schema(), s.cfg.Isolation != sql.LevelDefault)
 }
 

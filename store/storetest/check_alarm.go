@@ -3,14 +3,11 @@ package storetest
 import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
-	"github.com/yekbar-go/yekbar/internal/records/settings"
 )
 
 // alarmHoldsEffects is for Yekbar's own stores, which keep settings.
 func alarmHoldsEffects[Tx any](e *env[Tx]) {
-	e.effects()
-	remembered := optional[settings.Store](e)
-	s := e.operator()
+	s := e.backend
 	e.mustRegister(suite, recovery.Effects)
 	e.mustRegister("orders", "a queue")
 	e.mustPlan("m-1", planned("e-1"), planned("e-2"))
@@ -21,7 +18,7 @@ func alarmHoldsEffects[Tx any](e *env[Tx]) {
 	raise := func() error { return recovery.RaiseAlarm(e.ctx, s, "orders") }
 	release := func(marked ...string) func() error {
 		return func() error {
-			alarm, err := recovery.ReadAlarm(e.ctx, s, remembered)
+			alarm, err := recovery.ReadAlarm(e.ctx, s)
 			if alarm == nil {
 				e.Fatalf("no alarm is open; the error is %v", err)
 			}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
@@ -22,23 +21,23 @@ func attemptChecks[Tx any]() []check[Tx] {
 		{name: "simultaneous failures are all counted, and of simultaneous starts one begins", run: attemptsRace[Tx]},
 		{name: "only its owner renews a lease, and with it the start", run: leaseRenewed[Tx], single: true},
 		{name: "Hold deletes the message's counted attempts", run: holdClears[Tx]},
-		{name: "a session deletes attempts with COMMIT, and only those of its own store", run: sessionClears[Tx], single: true},
+		{name: "a session deletes attempts with COMMIT", run: sessionClears[Tx], single: true},
 	}
 }
 
-func (e *env[Tx]) fail(id, failure string) yekbar.Attempts {
+func (e *env[Tx]) fail(id, failure string) storage.Attempts {
 	e.Helper()
-	s := e.attempts()
-	return get(e, "AddFailure", func() (yekbar.Attempts, error) { return s.AddFailure(e.ctx, suite, id, failure) })
+	s := e.backend
+	return get(e, "AddFailure", func() (storage.Attempts, error) { return s.AddFailure(e.ctx, suite, id, failure) })
 }
 
-func (e *env[Tx]) begin(id string, within time.Duration) yekbar.Attempts {
+func (e *env[Tx]) begin(id string, within time.Duration) storage.Attempts {
 	e.Helper()
-	s := e.attempts()
-	return get(e, "Start", func() (yekbar.Attempts, error) { return s.Start(e.ctx, suite, id, within) })
+	s := e.backend
+	return get(e, "Start", func() (storage.Attempts, error) { return s.Start(e.ctx, suite, id, within) })
 }
 
-func (e *env[Tx]) wantAttempts(what string, got yekbar.Attempts, failed, crashed int, running bool, errs ...string) {
+func (e *env[Tx]) wantAttempts(what string, got storage.Attempts, failed, crashed int, running bool, errs ...string) {
 	e.Helper()
 	if got.Failed != failed || got.Crashed != crashed || got.Running != running || !slices.Equal(got.Errors, errs) {
 		e.Errorf("%s: the store counts %d failed and %d crashed attempts, running: %v, errors %q; want %d, %d, %v and %q", what, got.Failed, got.Crashed, got.Running, got.Errors, failed, crashed, running, errs)
@@ -46,7 +45,7 @@ func (e *env[Tx]) wantAttempts(what string, got yekbar.Attempts, failed, crashed
 }
 
 func failuresRead[Tx any](e *env[Tx]) {
-	s := optional[abilities.FailureCounter](e)
+	s := e.backend
 	wantCount := func(consumer, id string, want int) {
 		e.Helper()
 		got := get(e, "CountFailures", func() (int, error) { return s.CountFailures(e.ctx, consumer, id) })
@@ -65,7 +64,7 @@ func failuresRead[Tx any](e *env[Tx]) {
 }
 
 func failuresCounted[Tx any](e *env[Tx]) {
-	s := e.attempts()
+	s := e.backend
 	e.wantAttempts("the first failure", e.fail("m-1", "one"), 1, 0, false, "one")
 	e.wantAttempts("the second failure", e.fail("m-1", "two"), 2, 0, false, "one", "two")
 	e.wantAttempts("another message", e.fail("m-2", "x"), 1, 0, false, "x")
@@ -77,7 +76,7 @@ func failuresCounted[Tx any](e *env[Tx]) {
 		return err
 	})
 	var errs []string
-	var last yekbar.Attempts
+	var last storage.Attempts
 	for i := range 12 {
 		text := fmt.Sprintf("failure %d", i)
 		errs = append(errs, text)
@@ -96,7 +95,7 @@ func failuresCounted[Tx any](e *env[Tx]) {
 }
 
 func crashesCounted[Tx any](e *env[Tx]) {
-	s := e.attempts()
+	s := e.backend
 	clearStart := func() { e.done("ClearStart", func() error { return s.ClearStart(e.ctx, suite, "m-1") }) }
 	const within = 10 * time.Minute
 	clearStart() // without a start
@@ -121,10 +120,10 @@ func crashesCounted[Tx any](e *env[Tx]) {
 }
 
 func attemptsRace[Tx any](e *env[Tx]) {
-	s := e.attempts()
+	s := e.backend
 	const n = 8
 	var mu sync.Mutex
-	each := func(fn func() (yekbar.Attempts, error)) (all []yekbar.Attempts) {
+	each := func(fn func() (storage.Attempts, error)) (all []storage.Attempts) {
 		var wait sync.WaitGroup
 		for range n {
 			wait.Go(func() {
@@ -141,7 +140,7 @@ func attemptsRace[Tx any](e *env[Tx]) {
 		return all
 	}
 	counts := map[int]bool{}
-	for _, a := range each(func() (yekbar.Attempts, error) { return s.AddFailure(e.ctx, suite, "m-1", "failure") }) {
+	for _, a := range each(func() (storage.Attempts, error) { return s.AddFailure(e.ctx, suite, "m-1", "failure") }) {
 		counts[a.Failed] = true
 	}
 	if len(counts) != n || !counts[n] {
@@ -149,7 +148,7 @@ func attemptsRace[Tx any](e *env[Tx]) {
 	}
 	for round := range 2 {
 		began := 0
-		for _, a := range each(func() (yekbar.Attempts, error) { return s.Start(e.ctx, suite, "m-2", time.Hour) }) {
+		for _, a := range each(func() (storage.Attempts, error) { return s.Start(e.ctx, suite, "m-2", time.Hour) }) {
 			if !a.Running {
 				began++
 			}
@@ -165,7 +164,6 @@ func attemptsRace[Tx any](e *env[Tx]) {
 }
 
 func holdClears[Tx any](e *env[Tx]) {
-	e.holding()
 	for _, state := range []yekbar.State{yekbar.StateParked, yekbar.StateDead} {
 		id := string(state)
 		e.fail(id, "one")
@@ -176,43 +174,28 @@ func holdClears[Tx any](e *env[Tx]) {
 	}
 }
 
-// wrappedAttempts stands for a store that may keep the attempts elsewhere.
-type wrappedAttempts struct{ yekbar.AttemptStore }
-
 func sessionClears[Tx any](e *env[Tx]) {
-	own := e.attempts()
-	for _, c := range []struct {
-		id     string
-		in     yekbar.AttemptStore
-		result error
-	}{{"committed", own, nil}, {"rolled back", own, errBusiness}, {"wrapped", wrappedAttempts{own}, nil}} {
-		e.begin(c.id, time.Hour)
-		cleared, able := false, false
-		_, err := e.settle([]yekbar.Claim{claim(c.id)}, func(ctx context.Context, tx Tx, _ []int) error {
-			bound, err := e.Store.Bind(tx)
-			if s, ok := bound.(storage.AttemptSession); ok {
-				able = true
-				cleared, err = s.ClearAttempts(ctx, c.in, suite, c.id)
+	for id, result := range map[string]error{"committed": nil, "rolled back": errBusiness} {
+		e.begin(id, time.Hour)
+		_, err := e.settle([]yekbar.Claim{claim(id)}, func(ctx context.Context, tx Tx, _ []int) error {
+			session, err := storage.Bind(e.Store, tx)
+			if err != nil {
+				return err
 			}
-			return errors.Join(err, c.result)
+			return errors.Join(session.ClearAttempts(ctx, suite, id), result)
 		})
-		switch {
-		case !errors.Is(err, c.result):
-			e.Fatalf("%s: the attempt returned error %v, want %v", c.id, err, c.result)
-		case !able:
-			e.lacks("storage.AttemptSession")
-		case cleared && c.id == "wrapped":
-			e.Errorf("ClearAttempts returned true for a store that wraps the session's own, want false")
+		if !errors.Is(err, result) {
+			e.Fatalf("%s: the attempt returned error %v, want %v", id, err, result)
 		}
-		e.wantAttempts("a start after "+c.id, e.begin(c.id, time.Hour), 0, 0, !cleared || err != nil)
+		e.wantAttempts("a start after "+id, e.begin(id, time.Hour), 0, 0, err != nil)
 	}
 }
 
 func leaseRenewed[Tx any](e *env[Tx]) {
-	s := optional[abilities.RenewalStore](e)
+	s := e.backend
 	renew := func(due time.Time, started, want bool) time.Time {
 		e.Helper()
-		l := abilities.Lease{Consumer: suite, MessageID: "m-1", Due: due, Started: started}
+		l := storage.Lease{Consumer: suite, MessageID: "m-1", Due: due, Started: started}
 		due = get(e, "RenewLease", func() (time.Time, error) { return s.RenewLease(e.ctx, l, time.Hour) })
 		if due.IsZero() == want {
 			e.Errorf("RenewLease returned the time %v; want a renewal: %v", due, want)

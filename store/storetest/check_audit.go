@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func auditChecks[Tx any]() []check[Tx] {
@@ -21,7 +22,7 @@ func auditChecks[Tx any]() []check[Tx] {
 // audit collects what OperatorStore.Audit returns.
 func (e *env[Tx]) audit(f yekbar.AuditFilter) []*yekbar.AuditEntry {
 	e.Helper()
-	s := e.operator()
+	s := e.backend
 	return get(e, "Audit", func() (all []*yekbar.AuditEntry, _ error) {
 		for a, err := range s.Audit(e.ctx, f) {
 			if err != nil {
@@ -56,7 +57,7 @@ func (e *env[Tx]) wantActionsOf(consumer string, want ...string) {
 }
 
 func auditPages[Tx any](e *env[Tx]) {
-	s := e.operator()
+	s := e.backend
 	odd := yekbar.Actor{Name: "\u00e9 \x00", Reason: "bytes \xff\xfe, base64:AAE="}
 	var want []string
 	for i := range 7 {
@@ -106,7 +107,7 @@ func auditPages[Tx any](e *env[Tx]) {
 }
 
 func auditRecorded[Tx any](e *env[Tx]) {
-	s := e.operator()
+	s := e.backend
 	want := yekbar.AuditEntry{By: someone, Action: "rewind", Consumer: suite, MessageID: "m-1", Detail: []byte("to \x00\xff")}
 	e.done("Record", func() error { return s.Record(e.ctx, want) })
 	if err := s.Record(e.ctx, yekbar.AuditEntry{Action: "rewind", Consumer: suite}); err == nil {
@@ -121,13 +122,13 @@ func auditRecorded[Tx any](e *env[Tx]) {
 }
 
 func auditFailed[Tx any](e *env[Tx]) {
-	s := e.operator()
+	s := e.backend
 	e.bury("dead")
 	e.park("parked", time.Hour)
 	for range 2 {
-		e.refused("MakeDue", yekbar.ErrNotHeld, func() error { return s.MakeDue(e.ctx, suite, "dead", someone) })
-		e.refused("Replay", yekbar.ErrNotHeld, func() error { return s.Replay(e.ctx, suite, "parked", []byte("new"), someone) })
-		e.refused("Discard", yekbar.ErrNotHeld, func() error { return s.Discard(e.ctx, suite, "nobody", someone) })
+		e.refused("MakeDue", yekbar.ErrNotHeld, func() error { return s.MakeDue(e.ctx, suite, "dead", storage.AnyVersion, someone) })
+		e.refused("Replay", yekbar.ErrNotHeld, func() error { return s.Replay(e.ctx, suite, "parked", storage.AnyVersion, []byte("new"), someone) })
+		e.refused("Discard", yekbar.ErrNotHeld, func() error { return s.Discard(e.ctx, suite, "nobody", storage.AnyVersion, someone) })
 		e.refused("Forget", yekbar.ErrNoClaim, func() error { return s.Forget(e.ctx, suite, "nobody", someone) })
 	}
 	e.wantActions()

@@ -165,7 +165,6 @@ func sqlMayEnd[Tx any](e *env[Tx]) {
 
 func sqlSavepoints[Tx any](e *env[Tx]) {
 	e.needSQL()
-	e.need(e.features.Savepoints, "Savepoints")
 	e.apply("m-0", func(ctx context.Context, tx Tx, _ []int) error { return e.Insert(ctx, tx, "taken") })
 	const fail = "(a statement that fails)"
 	for i, c := range []struct {

@@ -13,7 +13,7 @@ func bulkChecks[Tx any]() []check[Tx] {
 }
 
 func changeMany[Tx any](e *env[Tx]) {
-	s := optional[storage.BulkStore](e)
+	s := e.backend
 	// The store may leave out any message, so one does the rest.
 	change := func(what string, want []string, many func() ([]string, error), one func(id string) error) {
 		e.Helper()
@@ -33,28 +33,28 @@ func changeMany[Tx any](e *env[Tx]) {
 	e.bury("changed")
 	e.park("parked", time.Hour)
 	before := e.bulk("", 0, "a", "b", "changed", "parked").Messages
-	e.done("Replay", func() error { return e.operator().Replay(e.ctx, suite, "changed", nil, someone) })
+	e.done("Replay", func() error { return e.backend.Replay(e.ctx, suite, "changed", storage.AnyVersion, nil, someone) })
 
 	change("MakeDueMany", []string{"parked"}, func() ([]string, error) { return s.MakeDueMany(e.ctx, suite, before, someone) },
-		func(id string) error { return e.operator().MakeDue(e.ctx, suite, id, someone) })
+		func(id string) error { return e.backend.MakeDue(e.ctx, suite, id, storage.AnyVersion, someone) })
 	if due := e.due(10, time.Hour); !slices.Contains(due, "parked") {
 		e.Errorf("after MakeDueMany the due messages are %q, want the parked one among them", due)
 	}
 	change("DiscardMany", []string{"a", "b", "parked"}, func() ([]string, error) { return s.DiscardMany(e.ctx, suite, before, someone) },
-		func(id string) error { return e.operator().Discard(e.ctx, suite, id, someone) })
+		func(id string) error { return e.backend.Discard(e.ctx, suite, id, storage.AnyVersion, someone) })
 	e.wantHeld(1)
 	e.wantState("parked", yekbar.StateDead)
 	change("RestoreMany", []string{"a", "b", "parked"},
 		func() ([]string, error) {
 			return s.RestoreMany(e.ctx, suite, []string{"a", "b", "changed", "parked", "nobody"}, someone)
 		},
-		func(id string) error { return optional[storage.RestoreStore](e).Restore(e.ctx, suite, id, someone) })
+		func(id string) error { return e.backend.Restore(e.ctx, suite, id, someone) })
 	e.wantState("parked", yekbar.StateParked)
 	for _, want := range whole {
 		got := e.one(want.MessageID)
 		e.wantWhole(got, want)
-		if got.HoldVersion() != before[want.MessageID] {
-			e.Errorf("a restored message is %q, want %q as before", got.HoldVersion(), before[want.MessageID])
+		if storage.HoldVersion(got) != before[want.MessageID] {
+			e.Errorf("a restored message is %q, want %q as before", storage.HoldVersion(got), before[want.MessageID])
 		}
 		if log := e.audit(yekbar.AuditFilter{Consumer: suite, MessageID: want.MessageID}); len(log) != 2 || log[0].Action != "restore" || !slices.Equal(log[1].Errors, want.Errors) {
 			e.Errorf("the audit log has %d entries about %q, want its discard, with its errors, and its restore", len(log), want.MessageID)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/outbox"
 )
 
 func byHandChecks[Tx any]() []check[Tx] {
@@ -22,21 +21,23 @@ func byHandChecks[Tx any]() []check[Tx] {
 }
 
 func replayAnyway[Tx any](e *env[Tx]) {
-	s := e.operator()
+	s := e.backend
 	for _, reason := range []string{yekbar.ReasonConflict, yekbar.ReasonBoundary, yekbar.ReasonBeyond} {
 		e.bury(reason, func(h *yekbar.HeldMessage) { h.Reason = reason })
 		e.refused("Replay of a message that is dead because of "+reason, yekbar.ErrMayRepeat, func() error {
-			return s.Replay(e.ctx, suite, reason, []byte("new"), someone)
+			return s.Replay(e.ctx, suite, reason, storage.AnyVersion, []byte("new"), someone)
 		})
 		e.wantState(reason, yekbar.StateDead)
 	}
 	e.wantDue(10, time.Hour)
 	e.wantActions()
-	anyway := optional[storage.RepeatStore](e)
-	e.done("ReplayAnyway", func() error { return anyway.ReplayAnyway(e.ctx, suite, yekbar.ReasonConflict, nil, someone) })
+	anyway := e.backend
+	e.done("ReplayAnyway", func() error {
+		return anyway.ReplayAnyway(e.ctx, suite, yekbar.ReasonConflict, storage.AnyVersion, nil, someone)
+	})
 	e.wantDue(10, time.Hour, yekbar.ReasonConflict)
 	e.refused("ReplayAnyway of a message that was never held", yekbar.ErrNotHeld, func() error {
-		return anyway.ReplayAnyway(e.ctx, suite, "m-1", nil, someone)
+		return anyway.ReplayAnyway(e.ctx, suite, "m-1", storage.AnyVersion, nil, someone)
 	})
 	e.wantActions("replay " + yekbar.ReasonConflict)
 }
@@ -44,19 +45,17 @@ func replayAnyway[Tx any](e *env[Tx]) {
 // replaysUndecoded replays a message that has raw bytes only. Without a new
 // payload the handler would get an empty message, and might apply it.
 func replaysUndecoded[Tx any](e *env[Tx]) {
-	s := e.operator()
+	s := e.backend
 	e.bury("m-1", func(h *yekbar.HeldMessage) {
 		h.Reason, h.Raw, h.Message = yekbar.ReasonUndecodable, []byte("raw"), yekbar.Message{}
 	})
 	replay := func(payload []byte) func() error {
-		return func() error { return s.Replay(e.ctx, suite, "m-1", payload, someone) }
+		return func() error { return s.Replay(e.ctx, suite, "m-1", storage.AnyVersion, payload, someone) }
 	}
 	e.refused("Replay, without a payload, of a message that was never decoded", yekbar.ErrUndecoded, replay(nil))
-	if anyway, ok := yekbar.Find[storage.RepeatStore](e.Store); ok {
-		e.refused("ReplayAnyway, without a payload, of a message that was never decoded", yekbar.ErrUndecoded, func() error {
-			return anyway.ReplayAnyway(e.ctx, suite, "m-1", nil, someone)
-		})
-	}
+	e.refused("ReplayAnyway, without a payload, of a message that was never decoded", yekbar.ErrUndecoded, func() error {
+		return e.backend.ReplayAnyway(e.ctx, suite, "m-1", storage.AnyVersion, nil, someone)
+	})
 	e.wantState("m-1", yekbar.StateDead)
 	e.done("Replay with a payload", replay([]byte("new")))
 	if h := e.one("m-1"); h.State != yekbar.StateParked || string(h.Message.Payload) != "new" {
@@ -66,7 +65,7 @@ func replaysUndecoded[Tx any](e *env[Tx]) {
 }
 
 func restores[Tx any](e *env[Tx]) {
-	s, r := e.operator(), optional[storage.RestoreStore](e)
+	s, r := e.backend, e.backend
 	restore := func(id string) error { return r.Restore(e.ctx, suite, id, someone) }
 	e.refused("Restore of an unknown message", yekbar.ErrNotDiscarded, func() error { return restore("m-1") })
 	want := e.bury("m-1", ofKey("k"), func(h *yekbar.HeldMessage) {
@@ -83,7 +82,7 @@ func restores[Tx any](e *env[Tx]) {
 		name string
 		do   func() error
 	}{
-		{"Discard", func() error { return s.Discard(e.ctx, suite, "m-1", someone) }},
+		{"Discard", func() error { return s.Discard(e.ctx, suite, "m-1", storage.AnyVersion, someone) }},
 		{"Forget", func() error { return s.Forget(e.ctx, suite, "m-1", someone) }},
 	} {
 		e.done(end.name, end.do)
@@ -96,7 +95,7 @@ func restores[Tx any](e *env[Tx]) {
 		e.wantState("m-1", yekbar.StateDead)
 	}
 
-	e.done("Discard", func() error { return s.Discard(e.ctx, suite, "m-2", someone) })
+	e.done("Discard", func() error { return s.Discard(e.ctx, suite, "m-2", storage.AnyVersion, someone) })
 	e.done("Forget", func() error { return s.Forget(e.ctx, suite, "m-2", someone) })
 	if !e.apply("m-2", e.adds("n")) {
 		e.Error("a message whose claim was forgotten was treated as a duplicate, want it applied")
@@ -105,7 +104,7 @@ func restores[Tx any](e *env[Tx]) {
 	e.wantState("m-2", yekbar.StateApplied)
 
 	e.park("m-3", time.Hour)
-	e.done("Discard of a parked message", func() error { return s.Discard(e.ctx, suite, "m-3", someone) })
+	e.done("Discard of a parked message", func() error { return s.Discard(e.ctx, suite, "m-3", storage.AnyVersion, someone) })
 	e.done("Restore", func() error { return restore("m-3") })
 	e.wantDue(10, time.Hour, "m-3")
 	e.applyParked("m-3", "n")
@@ -114,10 +113,7 @@ func restores[Tx any](e *env[Tx]) {
 }
 
 func outboxRestores[Tx any](e *env[Tx]) {
-	q, ok := e.backend().OutboxQueue().(outbox.RestoreQueue)
-	if !ok {
-		e.lacks("outbox.RestoreQueue")
-	}
+	q := e.backend.OutboxQueue()
 	restore := func(id string) func() error {
 		return func() error { return q.Restore(e.ctx, id, someone) }
 	}
@@ -126,7 +122,7 @@ func outboxRestores[Tx any](e *env[Tx]) {
 	e.mail("m-1", first, letter("a-2", "a"))
 	e.refused("Restore of a waiting message", yekbar.ErrNotDiscarded, restore("a-1"))
 	row := e.row("a-1", e.leased())
-	e.done("Discard", func() error { return q.(outbox.OperatorQueue).Discard(e.ctx, row.Position, someone) })
+	e.done("Discard", func() error { return q.Discard(e.ctx, row.Position, storage.AnyVersion, someone) })
 	e.wantWaiting("a-2")
 	e.done("Restore", restore("a-1"))
 	e.refused("the second Restore", yekbar.ErrNotDiscarded, restore("a-1"))
@@ -136,13 +132,11 @@ func outboxRestores[Tx any](e *env[Tx]) {
 	if m.Source != first.Source || m.Topic != first.Topic || m.OrderingKey != "a" || !bytes.Equal(m.Payload, first.Payload) || len(m.Header) != 1 || !bytes.Equal(m.Header[0].Value, first.Header[0].Value) {
 		e.Errorf("the restored message is %+v, want the discarded %+v", m, first)
 	}
-	if e.features.Operator {
-		e.wantActionsOf("", "outbox-discard a-1", "outbox-restore a-1")
-	}
+	e.wantActionsOf("", "outbox-discard a-1", "outbox-restore a-1")
 }
 
 func findsClaims[Tx any](e *env[Tx]) {
-	f := optional[storage.ClaimFinder](e)
+	f := e.backend
 	identity := func(source, id string) string {
 		s, err := (&yekbar.Message{Source: source, ID: id}).Identity()
 		if err != nil {
@@ -170,14 +164,12 @@ func findsClaims[Tx any](e *env[Tx]) {
 	want("7%_")
 	want("shop 7")
 	want("")
-	if e.features.Holding {
-		e.bury("sha256:raw:1", func(h *yekbar.HeldMessage) { h.Message.ID = "17" })
-		want("17", "17", "/shop 17", "sha256:raw:1")
-	}
+	e.bury("sha256:raw:1", func(h *yekbar.HeldMessage) { h.Message.ID = "17" })
+	want("17", "17", "/shop 17", "sha256:raw:1")
 }
 
 func seesWorkers[Tx any](e *env[Tx]) {
-	r, s := e.retention(), e.operator()
+	r, s := e.backend, e.backend
 	e.done("SetPaused", func() error { return s.SetPaused(e.ctx, suite, true, someone) })
 	if at := e.status(suite).SeenAt; !at.IsZero() {
 		e.Errorf("SeenAt of a consumer that has never had a worker is %v, want the zero time", at)
@@ -196,7 +188,5 @@ func seesWorkers[Tx any](e *env[Tx]) {
 		_, err := r.Watermark(e.ctx, suite, yekbar.KeepForever)
 		return err
 	})
-	if e.features.Positions {
-		seenAfter("SavePositions", func() error { return e.positions().SavePositions(e.ctx, suite, map[string]string{"p": "1"}) })
-	}
+	seenAfter("SavePositions", func() error { return e.backend.SavePositions(e.ctx, suite, map[string]string{"p": "1"}) })
 }

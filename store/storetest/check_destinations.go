@@ -6,15 +6,11 @@ import (
 	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 )
 
 // recordAfter checks what lets only one of several relays note its destinations.
 func recordAfter[Tx any](e *env[Tx]) {
-	s := abilities.Of(e.Store).Destinations
-	if s == nil {
-		e.lacks("destinations.Store")
-	}
+	s := e.backend
 	entry := yekbar.AuditEntry{Action: "note", Consumer: suite, MessageID: "subject", By: someone}
 
 	var newest int64

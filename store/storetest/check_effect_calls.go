@@ -31,7 +31,7 @@ const always time.Duration = math.MaxInt64
 // tryCall calls BeginCall.
 func (e *env[Tx]) tryCall(id string, repeat time.Duration) (c storage.EffectCalls, begun bool, err error) {
 	begun, err = retry(e.ctx, func() (begun bool, err error) {
-		c, begun, err = e.effects().BeginCall(e.ctx, suite, id, repeat)
+		c, begun, err = e.backend.BeginCall(e.ctx, suite, id, storage.AnyVersion, repeat)
 		return begun, err
 	})
 	return c, begun, err
@@ -53,7 +53,7 @@ func (e *env[Tx]) beginCall(id string, repeat time.Duration, want bool) storage.
 // findCalls returns the records of effects.
 func (e *env[Tx]) findCalls(consumer string, ids ...string) map[string]storage.EffectCalls {
 	e.Helper()
-	o := e.effectOperator()
+	o := e.backend
 	return get(e, "FindCalls", func() (map[string]storage.EffectCalls, error) { return o.FindCalls(e.ctx, consumer, ids) })
 }
 
@@ -96,7 +96,6 @@ func (e *env[Tx]) wantLastCall(c storage.EffectCalls, age time.Duration) {
 func within(got, want time.Duration) bool { return got > want-time.Second && got < want+patience }
 
 func callOnce[Tx any](e *env[Tx]) {
-	e.effects()
 	e.mustPlan("m-1", planned("e-1"))
 	var begun atomic.Int32
 	var all sync.WaitGroup
@@ -120,7 +119,7 @@ func callOnce[Tx any](e *env[Tx]) {
 }
 
 func callAgain[Tx any](e *env[Tx]) {
-	s := e.effects()
+	s := e.backend
 	e.mustPlan("m-1", planned("e-1"))
 	for undone := range 2 {
 		undone *= 3
@@ -151,7 +150,7 @@ func callAgain[Tx any](e *env[Tx]) {
 }
 
 func callsUndone[Tx any](e *env[Tx]) {
-	s := e.effects()
+	s := e.backend
 	undo := func(c storage.EffectCalls) (bool, error) {
 		return retry(e.ctx, func() (bool, error) { return s.UndoCalls(e.ctx, suite, "e-1", c) })
 	}
@@ -198,7 +197,7 @@ func callsUndone[Tx any](e *env[Tx]) {
 }
 
 func callAnswered[Tx any](e *env[Tx]) {
-	s := e.effects()
+	s := e.backend
 	for id, want := range map[string][]byte{
 		"nil": nil, "empty": {}, "bytes": []byte("\x00\xff \u00e9'\\"), "long": bytes.Repeat([]byte{0, 0xff}, 100_000),
 	} {
@@ -220,11 +219,11 @@ func callAnswered[Tx any](e *env[Tx]) {
 }
 
 func callInFlight[Tx any](e *env[Tx]) {
-	s := e.effects()
+	s := e.backend
 	refused := func(what, id string) {
 		e.Helper()
 		e.refused("BeginCall of "+what, yekbar.ErrNotHeld, func() error {
-			_, _, err := s.BeginCall(e.ctx, suite, id, always)
+			_, _, err := s.BeginCall(e.ctx, suite, id, storage.AnyVersion, always)
 			return err
 		})
 	}
@@ -234,7 +233,7 @@ func callInFlight[Tx any](e *env[Tx]) {
 	refused("a dead effect", "e-1")
 	e.applyParked("e-2", "n")
 	refused("an applied effect", "e-2")
-	if !e.features.LockWait {
+	if e.hasOneWriter {
 		return
 	}
 	for _, result := range []error{errBusiness, nil} {
@@ -259,11 +258,11 @@ func callInFlight[Tx any](e *env[Tx]) {
 }
 
 func callsFound[Tx any](e *env[Tx]) {
-	s := e.effects()
+	s := e.backend
 	e.mustPlan("m-1", planned("e-1"), planned("e-2"), planned("e-2", func(h *yekbar.HeldMessage) { h.Consumer = "other" }))
 	e.beginCall("e-1", 0, true)
 	e.done("BeginCall for another consumer", func() error {
-		_, begun, err := s.BeginCall(e.ctx, "other", "e-2", 0)
+		_, begun, err := s.BeginCall(e.ctx, "other", "e-2", storage.AnyVersion, 0)
 		if err == nil && !begun {
 			e.Error("the first BeginCall of an effect of another consumer did not begin the call")
 		}

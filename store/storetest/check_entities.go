@@ -37,7 +37,6 @@ func entityOfWords(m *yekbar.Message) (yekbar.Entity, error) {
 // guarded returns a consumer with Config.Entity. Its handler counts in "handled", unless the
 // payload ends with "fails". It calls pause, if that is not nil.
 func (e *env[Tx]) guarded(name string, wait time.Duration, pause func() error) *yekbar.Consumer[Tx] {
-	optional[yekbar.EntityStore](e)
 	return get(e, "NewConsumer", func() (*yekbar.Consumer[Tx], error) {
 		return yekbar.NewConsumer(name, e.Store, func(ctx context.Context, tx Tx, m *yekbar.Message) error {
 			if pause != nil {
@@ -80,7 +79,7 @@ func (e *env[Tx]) wantEntities(consumer, name string, limit int, want ...string)
 	e.Helper()
 	var got []string
 	for _, s := range get(e, "Entities", func() ([]yekbar.StoredEntity, error) {
-		return optional[yekbar.EntityStore](e).Entities(e.ctx, consumer, name, limit)
+		return e.backend.Entities(e.ctx, consumer, name, limit)
 	}) {
 		got = append(got, s.Name+" "+s.VersionText()+" "+s.MessageID)
 		if s.At.IsZero() {
@@ -181,16 +180,16 @@ func entityInFlight[Tx any](e *env[Tx]) {
 }
 
 func outdatedReplay[Tx any](e *env[Tx]) {
-	c, replays := e.guarded(suite, longWait, nil), optional[storage.ReplayStore](e)
+	c, replays := e.guarded(suite, longWait, nil), e.backend
 	e.bury("old", func(h *yekbar.HeldMessage) { h.Message.Payload = []byte("a 7") })
 	e.wantSteps(c, versionStep{"a 8", "applied"})
 	e.age()
 	e.later(2 * time.Minute)
-	e.done("Prune", func() error { _, _, err := e.retention().Prune(e.ctx, suite, 10); return err })
+	e.done("Prune", func() error { _, _, err := e.backend.Prune(e.ctx, suite, 10); return err })
 	e.wantClaims(1)
 
 	dead := e.one("old")
-	bulk := storage.BulkReplay{Batch: "b", Consumer: suite, End: dead.Position, Messages: map[string]yekbar.Version{"old": dead.HoldVersion()}}
+	bulk := storage.BulkReplay{Batch: "b", Consumer: suite, End: dead.Position, Messages: map[string]yekbar.Version{"old": storage.HoldVersion(dead)}}
 	get(e, "ReplayMany", func() ([]string, error) { return replays.ReplayMany(e.ctx, bulk, someone) })
 	r, err := c.ProcessHeld(e.ctx, e.takeOne())
 	e.wantStep(versionStep{"a 7", "outdated"}, r, err)
@@ -205,7 +204,7 @@ func outdatedReplay[Tx any](e *env[Tx]) {
 }
 
 func resetEntity[Tx any](e *env[Tx]) {
-	c, s := e.guarded(suite, longWait, nil), optional[yekbar.EntityStore](e)
+	c, s := e.guarded(suite, longWait, nil), e.backend
 	reset := func(from int64, to *yekbar.Entity) func() error {
 		return func() error { return s.ResetEntity(e.ctx, suite, yekbar.Entity{Name: "a", Version: from}, to, someone) }
 	}
@@ -226,7 +225,7 @@ func entitiesAreRenamed[Tx any](e *env[Tx]) {
 	e.wantSteps(e.guarded("former", longWait, nil), versionStep{"a 9", "applied"}, versionStep{"b 1", "applied"}, versionStep{"c 7", "applied"})
 	e.wantSteps(e.guarded(suite, longWait, nil), versionStep{"a 2", "applied"}, versionStep{"b 8", "applied"})
 	e.done("Register", func() error {
-		return e.registry().Register(e.ctx, yekbar.Registration{Consumer: suite, FormerNames: []string{"former"}})
+		return e.backend.Register(e.ctx, storage.Registration{Consumer: suite, FormerNames: []string{"former"}})
 	})
 	e.wantEntities(suite, "", 9, "a 9 a/9", "b 8 b/8", "c 7 c/7")
 	e.wantEntities("former", "", 9)

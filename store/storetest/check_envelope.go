@@ -5,7 +5,6 @@ import (
 	"context"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
@@ -73,10 +72,8 @@ func envelopes[Tx any](e *env[Tx]) {
 		}
 	}
 
-	if s, ok := yekbar.Find[yekbar.OperatorStore](e.Store); ok {
-		if stored, err := s.Claim(e.ctx, suite, all[0].MessageID); err != nil || !bytes.Equal(stored.Envelope, all[0].Envelope) {
-			e.Errorf("OperatorStore.Claim returned the envelope %x and error %v, want %x", stored.Envelope, err, all[0].Envelope)
-		}
+	if stored, err := e.backend.Claim(e.ctx, suite, all[0].MessageID); err != nil || !bytes.Equal(stored.Envelope, all[0].Envelope) {
+		e.Errorf("OperatorStore.Claim returned the envelope %x and error %v, want %x", stored.Envelope, err, all[0].Envelope)
 	}
 }
 
@@ -91,20 +88,15 @@ func heldEnvelopes[Tx any](e *env[Tx]) {
 	e.applyParked("parked", "n")
 	e.wantEnvelope("parked", want)
 
-	if e.features.Effects {
-		e.apply("plans", func(ctx context.Context, tx Tx, _ []int) error {
-			_, err := e.plan(ctx, tx, planned("effect", ofType("placed")), longWait)
-			return err
-		})
-		e.wantEnvelope("effect", want)
-	}
+	e.apply("plans", func(ctx context.Context, tx Tx, _ []int) error {
+		_, err := e.plan(ctx, tx, planned("effect", ofType("placed")), longWait)
+		return err
+	})
+	e.wantEnvelope("effect", want)
 
-	operator, canForget := yekbar.Find[yekbar.OperatorStore](e.Store)
-	if s, ok := yekbar.Find[storage.RestoreStore](e.Store); ok && canForget {
-		e.done("Forget", func() error { return operator.Forget(e.ctx, suite, "dead", someone) })
-		e.done("Restore", func() error { return s.Restore(e.ctx, suite, "dead", someone) })
-		e.wantEnvelope("dead", want)
-	}
+	e.done("Forget", func() error { return e.backend.Forget(e.ctx, suite, "dead", someone) })
+	e.done("Restore", func() error { return e.backend.Restore(e.ctx, suite, "dead", someone) })
+	e.wantEnvelope("dead", want)
 }
 
 func ignoredEnvelopes[Tx any](e *env[Tx]) {
@@ -138,7 +130,6 @@ func ignoredEnvelopes[Tx any](e *env[Tx]) {
 
 // renamedEnvelopes is for Yekbar's own stores.
 func renamedEnvelopes[Tx any](e *env[Tx]) {
-	optional[settings.Store](e)
 	underFormerName := func(id, messageType string) {
 		h := held(id, yekbar.StateParked, yekbar.ReasonDelayed)
 		h.Consumer = "old"

@@ -8,8 +8,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 // Only Yekbar's own stores can erase. For others these checks are skipped.
@@ -26,7 +27,7 @@ func eraseChecks[Tx any]() []check[Tx] {
 
 func (e *env[Tx]) eraser() erasure.Eraser {
 	e.Helper()
-	return optional[erasure.Store](e).Eraser()
+	return e.backend.Eraser()
 }
 
 func (e *env[Tx]) traces(q erasure.Query, want int) []erasure.Trace {
@@ -56,7 +57,7 @@ func (e *env[Tx]) erase(t erasure.Trace, pending bool) {
 func (e *env[Tx]) wantGone(id string) {
 	e.Helper()
 	e.traces(erasure.Query{ID: id}, 0)
-	e.refused("Restore of "+id, yekbar.ErrNotDiscarded, func() error { return optional[storage.RestoreStore](e).Restore(e.ctx, suite, id, someone) })
+	e.refused("Restore of "+id, yekbar.ErrNotDiscarded, func() error { return e.backend.Restore(e.ctx, suite, id, someone) })
 	if got, err := e.tryParked(id, "unwanted"); err != nil || got.State != yekbar.StateDead || e.apply(id, e.adds("unwanted")) {
 		e.Errorf("the erased message %q returned %s, want a dead duplicate", id, answer([]yekbar.Claimed{got}, err))
 	}
@@ -80,20 +81,20 @@ func (e *env[Tx]) buryAndDiscard(ids ...string) {
 	e.Helper()
 	for _, id := range ids {
 		e.bury(id)
-		e.done("Discard", func() error { return e.operator().Discard(e.ctx, suite, id, someone) })
+		e.done("Discard", func() error { return e.backend.Discard(e.ctx, suite, id, storage.AnyVersion, someone) })
 	}
 }
 
 func eraseSettled[Tx any](e *env[Tx]) {
 	e.eraser()
-	s := e.operator()
+	s := e.backend
 	e.applyWithResult("answered", "secret")
 	e.applyWithResult("bystander", "stays")
 	e.buryAndDiscard("discarded", "other")
 	e.bury("forgotten")
 	e.done("Forget", func() error { return s.Forget(e.ctx, suite, "forgotten", someone) })
 	e.bury("corrected")
-	e.done("Replay", func() error { return s.Replay(e.ctx, suite, "corrected", []byte("new"), someone) })
+	e.done("Replay", func() error { return s.Replay(e.ctx, suite, "corrected", storage.AnyVersion, []byte("new"), someone) })
 	e.applyParked("corrected", "k")
 	if got := fmt.Sprint(get(e, "Keyless", func() (map[string]int, error) { return e.eraser().Keyless(e.ctx) })); got != "map[attempts:0 audit_log:2 results:2]" {
 		e.Errorf("Keyless returned %s, want two entries and two results", got)
@@ -107,7 +108,7 @@ func eraseSettled[Tx any](e *env[Tx]) {
 	e.wantContent("other")
 	e.wantGone("discarded")
 	e.wantGone("forgotten")
-	for id, want := range map[string]string{"answered": yekbar.ErasedResult, "bystander": "stays", "corrected": ""} {
+	for id, want := range map[string]string{"answered": messageids.Erased, "bystander": "stays", "corrected": ""} {
 		e.wantState(id, yekbar.StateApplied)
 		if got, err := e.settle(claimsOf(id), e.adds("unwanted")); err != nil || string(got[0].Result) != want {
 			e.Errorf("a repeat of %q returned %s, want the result %q", id, answer(got, err), want)
@@ -122,15 +123,15 @@ func erasePending[Tx any](e *env[Tx]) {
 	e.traces(erasure.Query{Key: "k\xff"}, 2)
 	e.mustPlan("m-1", planned("called"))
 	e.beginCall("called", 0, true)
-	get(e, "AddFailure", func() (yekbar.Attempts, error) { return e.attempts().AddFailure(e.ctx, suite, "failing", "secret") })
+	get(e, "AddFailure", func() (storage.Attempts, error) { return e.backend.AddFailure(e.ctx, suite, "failing", "secret") })
 	var actions []string
 	for _, id := range []string{"dead", "called", "failing"} {
 		e.erase(e.traces(erasure.Query{ID: id}, 1)[0], true)
-		e.hold(e.holding(), held(id, yekbar.StateParked, yekbar.ReasonDelayed)) // a worker had it in memory
+		e.hold(e.backend, held(id, yekbar.StateParked, yekbar.ReasonDelayed)) // a worker had it in memory
 		e.wantGone(id)
 		actions = append(actions, "discard "+id, "erase "+id)
 	}
-	e.done("SetAnswer", func() error { return e.effects().SetAnswer(e.ctx, suite, "called", []byte("late")) })
+	e.done("SetAnswer", func() error { return e.backend.SetAnswer(e.ctx, suite, "called", []byte("late")) })
 	if calls := e.findCalls(suite, "called"); len(calls) > 0 {
 		e.Errorf("the erased effect has the record %+v", calls)
 	}
@@ -163,16 +164,16 @@ func eraseInFlight[Tx any](e *env[Tx]) {
 
 func eraseOutbox[Tx any](e *env[Tx]) {
 	e.eraser()
-	q, long := e.backend().OutboxQueue(), strings.Repeat("€", 200)
+	q, long := e.backend.OutboxQueue(), strings.Repeat("€", 200)
 	e.mail("m-1", letter(long, "a"), letter("dead", "a"), letter("behind", "a"), letter("discarded", "a"))
 	lanes := e.leased()
 	discarded := e.row("discarded", lanes)
-	e.done("Discard", func() error { return q.(outbox.OperatorQueue).Discard(e.ctx, discarded.Position, someone) })
-	e.settleRows(0, true, outbox.Settled{Row: e.row(long, lanes), Sent: true}, outbox.Settled{Row: e.row("dead", lanes), Dead: true, Hold: true, Err: "secret"})
+	e.done("Discard", func() error { return q.Discard(e.ctx, discarded.Position, storage.AnyVersion, someone) })
+	e.settleRows(0, true, outboxtable.Settled{Row: e.row(long, lanes), Sent: true}, outboxtable.Settled{Row: e.row("dead", lanes), Dead: true, Hold: true, Err: "secret"})
 	e.traces(erasure.Query{Key: "a"}, 4)
 	for _, id := range []string{long, "dead", "discarded"} {
 		e.erase(e.traces(erasure.Query{ID: id}, 1)[0], id == "dead")
-		e.refused("Restore", yekbar.ErrNotDiscarded, func() error { return q.(outbox.RestoreQueue).Restore(e.ctx, id, someone) })
+		e.refused("Restore", yekbar.ErrNotDiscarded, func() error { return q.Restore(e.ctx, id, someone) })
 	}
 	e.traces(erasure.Query{Key: "a"}, 1)
 	e.wake()
@@ -193,7 +194,7 @@ func expireCopies[Tx any](e *env[Tx]) {
 	r := e.eraser()
 	e.buryAndDiscard("old-1", "old-2", "old-3")
 	e.done("Record", func() error {
-		return e.operator().Record(e.ctx, yekbar.AuditEntry{Action: "import", Consumer: suite, By: someone, Detail: []byte("from where")})
+		return e.backend.Record(e.ctx, yekbar.AuditEntry{Action: "import", Consumer: suite, By: someone, Detail: []byte("from where")})
 	})
 	e.later(2 * time.Hour)
 	e.buryAndDiscard("young")
@@ -217,14 +218,14 @@ func expireDead[Tx any](e *env[Tx]) {
 	e.park("parked", time.Hour, ofKey("k"))
 	e.mustPlan("m-1", planned("answered"))
 	e.beginCall("answered", 0, true)
-	e.done("SetAnswer", func() error { return e.effects().SetAnswer(e.ctx, suite, "answered", []byte("paid")) })
+	e.done("SetAnswer", func() error { return e.backend.SetAnswer(e.ctx, suite, "answered", []byte("paid")) })
 	e.bury("answered")
 	e.buryAndDiscard("restored")
 	e.park("in front", time.Hour, ofKey("other"))
 	e.bury("old", ofKey("other")) // it holds its key, but nothing waits behind it
 	e.later(2 * time.Hour)
 	e.bury("young", ofKey("other"))
-	e.done("Restore", func() error { return optional[storage.RestoreStore](e).Restore(e.ctx, suite, "restored", someone) })
+	e.done("Restore", func() error { return e.backend.Restore(e.ctx, suite, "restored", someone) })
 
 	e.expire(erasure.Expiry{Consumer: "another", Dead: time.Hour}, 0)
 	e.expire(erasure.Expiry{Consumer: suite, Dead: time.Hour}, 1)

@@ -186,10 +186,6 @@ func hiddenError[Tx any](e *env[Tx]) {
 }
 
 func savepoints[Tx any](e *env[Tx]) {
-	e.need(e.features.Savepoints, "Savepoints")
-	if e.Savepoint == nil {
-		e.Fatal("storetest: a store with Features.Savepoints needs Instance.Savepoint")
-	}
 	e.apply("m-0", func(ctx context.Context, tx Tx, _ []int) error { return e.Insert(ctx, tx, "taken") })
 	applied := e.apply("m-1", func(ctx context.Context, tx Tx, _ []int) error {
 		if err := e.Add(ctx, tx, "before", 1); err != nil {

@@ -2,12 +2,12 @@ package storetest
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/run/sessions"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // These checks run a consumer with each kind of handler.
@@ -59,7 +59,7 @@ func (e *env[Tx]) eachHandler(c yekbar.Config, test func(*yekbar.Consumer[Tx])) 
 		return nil
 	}, c))
 
-	if e.features.Statements && c.Entity == nil {
+	if _, hasStatements := yekbar.Find[storage.StatementStore](e.Store); hasStatements && c.Entity == nil {
 		run(yekbar.NewStatementConsumer("statement", e.Store, func(_ context.Context, m *yekbar.Message) ([]yekbar.Statement, error) {
 			return []yekbar.Statement{e.Instance.Statements.Add("statement", 1)}, ignoreIfAsked(m)
 		}, c))
@@ -79,12 +79,12 @@ func heldClaimsPresentID[Tx any](e *env[Tx]) {
 			r, err := c.ProcessHeld(e.ctx, h)
 			e.wantStep(versionStep{c.Name() + ": " + h.MessageID, outcome}, r, err)
 			// A worker takes a missing claim for a restore.
-			get(e, "Claim", func() (yekbar.Claimed, error) { return e.operator().Claim(e.ctx, c.Name(), h.MessageID) })
+			get(e, "Claim", func() (yekbar.Claimed, error) { return e.backend.Claim(e.ctx, c.Name(), h.MessageID) })
 		}
 
 		// Three copies that are held under different IDs take effect once.
-		want(park(yekbar.HeldID([]byte("1")), "a"), "applied")
-		want(park(yekbar.HeldID([]byte("2")), "a"), "duplicate")
+		want(park(messageids.Held([]byte("1")), "a"), "applied")
+		want(park(messageids.Held([]byte("2")), "a"), "duplicate")
 		want(park("former|a", "a"), "duplicate")
 
 		// A copy that is parked under the present ID ends in the same transaction.
@@ -94,7 +94,9 @@ func heldClaimsPresentID[Tx any](e *env[Tx]) {
 
 		// A discarded message doesn't claim its present ID, so a later delivery is applied.
 		discarded := park("former|c", "c")
-		e.done("Discard", func() error { return e.operator().Discard(e.ctx, c.Name(), discarded.MessageID, someone) })
+		e.done("Discard", func() error {
+			return e.backend.Discard(e.ctx, c.Name(), discarded.MessageID, storage.AnyVersion, someone)
+		})
 		want(discarded, "duplicate")
 
 		e.wantSteps(c, versionStep{"a", "duplicate"}, versionStep{"b", "duplicate"}, versionStep{"c", "applied"}, versionStep{"ignored", "applied"})
@@ -106,7 +108,6 @@ func heldClaimsPresentID[Tx any](e *env[Tx]) {
 }
 
 func ignoredRaisesNothing[Tx any](e *env[Tx]) {
-	optional[yekbar.EntityStore](e)
 	e.eachHandler(yekbar.Config{Entity: entityOfWords}, func(c *yekbar.Consumer[Tx]) {
 		e.wantSteps(c, versionStep{"a 9 ignored", "applied"}, versionStep{"a 1", "applied"}, versionStep{"a 9 ignored", "duplicate"})
 
@@ -124,14 +125,12 @@ func ignoredRaisesNothing[Tx any](e *env[Tx]) {
 }
 
 // sessionShowsMistakes checks that a session reports ties and the use of its transaction. The
-// consumer's warnings depend on both, but a store may do without them.
+// consumer's warnings depend on both.
 func sessionShowsMistakes[Tx any](e *env[Tx]) {
-	optional[yekbar.EntityStore](e)
 	_, err := e.settle(claimsOf("m-1"), func(ctx context.Context, tx Tx, _ []int) error {
-		session, err := e.Store.Bind(tx)
-		s, ok := session.(sessions.UseWatcher)
-		if err != nil || !ok {
-			return errors.Join(err, yekbar.ErrUnsupported)
+		s, err := storage.Bind(e.Store, tx)
+		if err != nil {
+			return err
 		}
 
 		used := s.WatchUse()
@@ -143,8 +142,8 @@ func sessionShowsMistakes[Tx any](e *env[Tx]) {
 		}
 		return err
 	})
-	if errors.Is(err, yekbar.ErrUnsupported) {
-		e.lacks("sessions with the method WatchUse")
+	if err != nil {
+		e.Fatalf("Attempt returned error %v, want none", err)
 	}
 
 	e.eachHandler(yekbar.Config{Entity: entityOfWords}, func(c *yekbar.Consumer[Tx]) {

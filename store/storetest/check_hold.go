@@ -19,23 +19,10 @@ func holdChecks[Tx any]() []check[Tx] {
 		{name: "of Hold and Attempt at the same time, exactly one succeeds", run: holdRace[Tx]},
 		{name: "simultaneous calls of Hold store one message, dead if any call says so", run: holdSeveral[Tx]},
 		{name: "Claim.FromParked applies a parked message once", run: fromParked[Tx], single: true},
-		{name: "without Features.Holding there is no HoldingStore", run: holdUndeclared[Tx]},
 	}
-}
-
-func holdUndeclared[Tx any](e *env[Tx]) {
-	if e.features.Holding {
-		e.Skip("the store declares Features.Holding")
-	}
-	if s, ok := yekbar.Find[yekbar.HoldingStore](e.Store); ok {
-		_, err := s.Hold(e.ctx, held("m-1", yekbar.StateDead, yekbar.ReasonPermanent))
-		e.wantError(err, yekbar.ErrUnsupported)
-	}
-	e.wantClaims(0)
 }
 
 func holdNew[Tx any](e *env[Tx]) {
-	e.holding()
 	for i, state := range []yekbar.State{yekbar.StateDead, yekbar.StateParked} {
 		id := string(state)
 		e.wantHold(held(id, state, yekbar.ReasonPermanent))
@@ -51,7 +38,7 @@ func holdNew[Tx any](e *env[Tx]) {
 }
 
 func holdApplied[Tx any](e *env[Tx]) {
-	s := e.holding()
+	s := e.backend
 	e.apply("m-1", e.adds("n"))
 	for _, reason := range []string{yekbar.ReasonPermanent, yekbar.ReasonAttempts, yekbar.ReasonConflict, yekbar.ReasonIdentity, yekbar.ReasonUndecodable} {
 		for _, state := range []yekbar.State{yekbar.StateDead, yekbar.StateParked} {
@@ -73,7 +60,6 @@ func holdApplied[Tx any](e *env[Tx]) {
 }
 
 func holdAgain[Tx any](e *env[Tx]) {
-	e.holding()
 	for _, step := range []struct{ state, want yekbar.State }{
 		{yekbar.StateParked, yekbar.StateParked},
 		{yekbar.StateParked, yekbar.StateParked},
@@ -89,7 +75,6 @@ func holdAgain[Tx any](e *env[Tx]) {
 }
 
 func holdContent[Tx any](e *env[Tx]) {
-	e.holding()
 	for i, h := range heldContents() {
 		e.wantHold(h)
 		e.wantHeld(i + 1)
@@ -98,7 +83,7 @@ func holdContent[Tx any](e *env[Tx]) {
 }
 
 func holdInFlight[Tx any](e *env[Tx]) {
-	s := e.holding()
+	s := e.backend
 	for i, commit := range []bool{true, false} {
 		id := fmt.Sprintf("m-%d", i)
 		first := e.startInFlight(id, id)
@@ -129,7 +114,7 @@ func holdInFlight[Tx any](e *env[Tx]) {
 }
 
 func holdRace[Tx any](e *env[Tx]) {
-	s := e.holding()
+	s := e.backend
 	const rounds = 40
 	holds, applies := 0, 0
 	for i := range rounds {
@@ -168,7 +153,7 @@ func holdRace[Tx any](e *env[Tx]) {
 }
 
 func holdSeveral[Tx any](e *env[Tx]) {
-	s := e.holding()
+	s := e.backend
 	const rounds = 12
 	for i := range rounds {
 		id := fmt.Sprintf("m-%d", i)
@@ -192,7 +177,7 @@ func holdSeveral[Tx any](e *env[Tx]) {
 }
 
 func fromParked[Tx any](e *env[Tx]) {
-	s := e.holding()
+	s := e.backend
 	parked := parkedClaim("m-1")
 	attempt := func(fn body[Tx]) (yekbar.Claimed, error) {
 		got, err := e.settle([]yekbar.Claim{parked}, fn)

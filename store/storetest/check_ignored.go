@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
@@ -15,7 +16,7 @@ func ignoredChecks[Tx any]() []check[Tx] {
 	}
 }
 
-const ignoredNote = yekbar.IgnoredResult + " in this check"
+const ignoredNote = messageids.Ignored + " in this check"
 
 func replaceIgnored[Tx any](e *env[Tx]) {
 	e.applyWithResult("m-1", ignoredNote)

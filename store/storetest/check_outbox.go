@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -33,14 +35,9 @@ func outboxChecks[Tx any]() []check[Tx] {
 	}
 }
 
-func (e *env[Tx]) backend() outbox.Backend {
-	e.Helper()
-	return feature[outbox.Backend](e, e.features.Outbox, "Outbox")
-}
-
 // allLanes returns all lanes with the token 0, which is enough for listing rows.
-func allLanes() []outbox.Lane {
-	ls := make([]outbox.Lane, outbox.Lanes)
+func allLanes() []outboxtable.Lane {
+	ls := make([]outboxtable.Lane, outboxtable.Lanes)
 	for i := range ls {
 		ls[i].Number = i
 	}
@@ -54,17 +51,15 @@ func letter(id, key string) *yekbar.Message {
 
 // posts returns a handler that adds the messages.
 func (e *env[Tx]) posts(ms ...*yekbar.Message) body[Tx] {
-	return func(ctx context.Context, tx Tx, _ []int) error { return e.post(ctx, tx, outbox.Addition{Messages: ms}) }
+	return func(ctx context.Context, tx Tx, _ []int) error {
+		return e.post(ctx, tx, outboxtable.Addition{Messages: ms})
+	}
 }
 
-func (e *env[Tx]) post(ctx context.Context, tx Tx, a outbox.Addition) error {
-	s, err := e.Store.Bind(tx)
+func (e *env[Tx]) post(ctx context.Context, tx Tx, a outboxtable.Addition) error {
+	session, err := storage.Bind(e.Store, tx)
 	if err != nil {
 		return err
-	}
-	session, ok := s.(outbox.Session)
-	if !ok {
-		return fmt.Errorf("the store declares Features.Outbox, and its session, %T, is no outbox.Session", s)
 	}
 	return session.AddOutbox(ctx, a)
 }
@@ -76,21 +71,21 @@ func (e *env[Tx]) mail(name string, ms ...*yekbar.Message) {
 }
 
 // page calls Next for all lanes.
-func (e *env[Tx]) page(after int64, limit int) outbox.Page {
+func (e *env[Tx]) page(after int64, limit int) outboxtable.Page {
 	e.Helper()
 	return e.pageOf(allLanes(), after, limit)
 }
 
-func (e *env[Tx]) pageOf(lanes []outbox.Lane, after int64, limit int) outbox.Page {
+func (e *env[Tx]) pageOf(lanes []outboxtable.Lane, after int64, limit int) outboxtable.Page {
 	e.Helper()
-	return get(e, "Next", func() (outbox.Page, error) { return e.backend().OutboxQueue().Next(e.ctx, lanes, after, limit) })
+	return get(e, "Next", func() (outboxtable.Page, error) { return e.backend.OutboxQueue().Next(e.ctx, lanes, after, limit) })
 }
 
 // wake calls Wake for all lanes until nothing more is due.
-func (e *env[Tx]) wake() (woken outbox.Woken) {
+func (e *env[Tx]) wake() (woken outboxtable.Woken) {
 	e.Helper()
 	for range 100 {
-		w := get(e, "Wake", func() (outbox.Woken, error) { return e.backend().OutboxQueue().Wake(e.ctx, allLanes()) })
+		w := get(e, "Wake", func() (outboxtable.Woken, error) { return e.backend.OutboxQueue().Wake(e.ctx, allLanes()) })
 		if len(w.Rows)+len(w.Keys) == 0 {
 			return woken
 		}
@@ -101,9 +96,9 @@ func (e *env[Tx]) wake() (woken outbox.Woken) {
 }
 
 // read calls Read.
-func (e *env[Tx]) read(listed []*outbox.Row) []*outbox.Row {
+func (e *env[Tx]) read(listed []*outboxtable.Row) []*outboxtable.Row {
 	e.Helper()
-	return get(e, "Read", func() ([]*outbox.Row, error) { return e.backend().OutboxQueue().Read(e.ctx, listed) })
+	return get(e, "Read", func() ([]*outboxtable.Row, error) { return e.backend.OutboxQueue().Read(e.ctx, listed) })
 }
 
 // waiting returns the message IDs of all rows that are to be published.
@@ -118,10 +113,10 @@ func (e *env[Tx]) waiting() []string {
 }
 
 // rows returns all rows that are to be published.
-func (e *env[Tx]) rows() []*outbox.Row {
+func (e *env[Tx]) rows() []*outboxtable.Row {
 	e.Helper()
 	e.wake()
-	var rows []*outbox.Row
+	var rows []*outboxtable.Row
 	after := int64(0)
 	for range 1000 {
 		p := e.page(after, 100)
@@ -143,7 +138,6 @@ func (e *env[Tx]) wantWaiting(want ...string) {
 }
 
 func outboxCommits[Tx any](e *env[Tx]) {
-	e.backend()
 	_, err := e.settle(claimsOf("m-1"), func(ctx context.Context, tx Tx, fresh []int) error {
 		return errors.Join(e.posts(letter("a", ""))(ctx, tx, fresh), errBusiness)
 	})
@@ -158,10 +152,9 @@ func outboxCommits[Tx any](e *env[Tx]) {
 }
 
 func outboxForeign[Tx any](e *env[Tx]) {
-	e.backend()
 	for _, commit := range []bool{false, true} {
 		e.inUsers(commit, func(tx Tx, _ yekbar.Session) {
-			if err := e.post(e.ctx, tx, outbox.Addition{Messages: []*yekbar.Message{letter("a", "k"), letter("b", "")}}); err != nil {
+			if err := e.post(e.ctx, tx, outboxtable.Addition{Messages: []*yekbar.Message{letter("a", "k"), letter("b", "")}}); err != nil {
 				e.Fatalf("AddOutbox in a transaction that the store did not begin: %v", err)
 			}
 		})
@@ -173,7 +166,6 @@ func outboxForeign[Tx any](e *env[Tx]) {
 }
 
 func outboxReusedID[Tx any](e *env[Tx]) {
-	e.backend()
 	box, err := outbox.New(e.Store, outbox.Config{})
 	if err != nil {
 		e.Fatalf("outbox.New: %v", err)
@@ -192,7 +184,7 @@ func outboxReusedID[Tx any](e *env[Tx]) {
 		if err != nil {
 			return err
 		}
-		found, err := session.(outbox.Session).FindAdded(ctx, first())
+		found, err := session.(storage.Session).FindAdded(ctx, first())
 		if err != nil {
 			return err
 		}
@@ -220,7 +212,6 @@ func outboxReusedID[Tx any](e *env[Tx]) {
 }
 
 func outboxWhole[Tx any](e *env[Tx]) {
-	e.backend()
 	want := []*yekbar.Message{
 		{
 			ID: "é \x00|1", Source: "/shop", Type: "accepted", Subject: "s", Topic: "orders.\xff", OrderingKey: "k\x00",
@@ -243,14 +234,13 @@ func outboxWhole[Tx any](e *env[Tx]) {
 			slices.EqualFunc(m.Header, w.Header, func(a, b yekbar.HeaderField) bool {
 				return a.Name == b.Name && bytes.Equal(a.Value, b.Value)
 			})
-		if !same || row.Attempts != 0 || row.Lane.Number != outbox.LaneOf(w) {
+		if !same || row.Attempts != 0 || row.Lane.Number != outboxtable.LaneOf(w) {
 			e.Errorf("row %d is %+v, want the message %+v", i, row, w)
 		}
 	}
 }
 
 func outboxTimes[Tx any](e *env[Tx]) {
-	e.backend()
 	times := oddTimes()
 	var ms []*yekbar.Message
 	for id, at := range times {
@@ -269,13 +259,12 @@ func outboxTimes[Tx any](e *env[Tx]) {
 }
 
 func outboxLate[Tx any](e *env[Tx]) {
-	e.backend()
 	e.needLockWait()
 	tx, end, err := e.Begin(e.ctx)
 	if err != nil {
 		e.Fatalf("Begin: %v", err)
 	}
-	err = e.post(e.ctx, tx, outbox.Addition{Messages: []*yekbar.Message{letter("late", "k")}})
+	err = e.post(e.ctx, tx, outboxtable.Addition{Messages: []*yekbar.Message{letter("late", "k")}})
 	if err == nil {
 		e.mail("m-1", letter("soon", "k"))
 		e.wantWaiting("soon")
@@ -287,14 +276,13 @@ func outboxLate[Tx any](e *env[Tx]) {
 }
 
 func outboxPages[Tx any](e *env[Tx]) {
-	e.backend()
 	var ms []*yekbar.Message
 	var ids []string
 	lanes := map[int][]string{}
 	for i := range 20 {
 		m := letter(fmt.Sprintf("m-%02d", i), fmt.Sprint("key-", i%5))
 		ms, ids = append(ms, m), append(ids, m.ID)
-		lanes[outbox.LaneOf(m)] = append(lanes[outbox.LaneOf(m)], m.ID)
+		lanes[outboxtable.LaneOf(m)] = append(lanes[outboxtable.LaneOf(m)], m.ID)
 	}
 	e.mail("m-1", ms...)
 	var got []string
@@ -327,11 +315,11 @@ func outboxPages[Tx any](e *env[Tx]) {
 		e.Errorf("pages of 6 gave %q, want %q", got, ids)
 	}
 	for lane, want := range lanes {
-		p := e.pageOf([]outbox.Lane{{Number: lane, Token: 7}}, 0, 100)
+		p := e.pageOf([]outboxtable.Lane{{Number: lane, Token: 7}}, 0, 100)
 		var got []string
 		for _, row := range e.read(p.Rows) {
 			got = append(got, row.Message.ID)
-			if row.Lane != (outbox.Lane{Number: lane, Token: 7}) {
+			if row.Lane != (outboxtable.Lane{Number: lane, Token: 7}) {
 				e.Errorf("a row of lane %d has %+v", lane, row.Lane)
 			}
 		}
@@ -347,7 +335,6 @@ func outboxPages[Tx any](e *env[Tx]) {
 // outboxBefore checks Row.Before. By it a relay notices that an earlier row of the
 // key was committed after it had passed its position.
 func outboxBefore[Tx any](e *env[Tx]) {
-	e.backend()
 	e.mail("m-1", letter("a-1", "a"), letter("b-1", "b"), letter("c-1", ""), letter("a-2", "a"), letter("c-2", ""), letter("a-3", "a"))
 	rows := e.rows()
 	at := map[string]int64{"": 0}
@@ -355,7 +342,7 @@ func outboxBefore[Tx any](e *env[Tx]) {
 		at[row.Message.ID] = row.Position
 	}
 	want := map[string]string{"a-2": "a-1", "a-3": "a-2"}
-	check := func(rows []*outbox.Row) {
+	check := func(rows []*outboxtable.Row) {
 		e.Helper()
 		for _, row := range rows {
 			if row.Before != at[want[row.Message.ID]] {
@@ -370,8 +357,8 @@ func outboxBefore[Tx any](e *env[Tx]) {
 	check(e.rows())
 	check(e.read(e.page(rows[3].Position, 100).Rows))
 	lane := rows[0].Lane
-	p := get(e, "NextOf", func() (outbox.Page, error) {
-		return e.backend().OutboxQueue().NextOf(e.ctx, lane, "a", rows[0].Position, 1)
+	p := get(e, "NextOf", func() (outboxtable.Page, error) {
+		return e.backend.OutboxQueue().NextOf(e.ctx, lane, "a", rows[0].Position, 1)
 	})
 	if len(p.Rows) != 1 || p.Rows[0].Message.Topic != "orders" || p.Rows[0].Position != at["a-3"] || p.Last != at["a-3"] || p.Rows[0].Lane != lane || p.Rows[0].Before != rows[0].Position {
 		e.Errorf("NextOf for the key a after a-1 returned %+v, want a-3", p)
@@ -379,10 +366,9 @@ func outboxBefore[Tx any](e *env[Tx]) {
 }
 
 func outboxScheduled[Tx any](e *env[Tx]) {
-	e.backend()
 	add := func(d time.Duration, ms ...*yekbar.Message) body[Tx] {
 		return func(ctx context.Context, tx Tx, _ []int) error {
-			return e.post(ctx, tx, outbox.Addition{Messages: ms, NotBefore: time.Now().Add(d)})
+			return e.post(ctx, tx, outboxtable.Addition{Messages: ms, NotBefore: time.Now().Add(d)})
 		}
 	}
 	e.apply("m-1", add(-time.Hour, letter("past", "k")))
@@ -411,18 +397,17 @@ func outboxScheduled[Tx any](e *env[Tx]) {
 	e.wantWaiting("past", "soon", "soon-2", "soon-3", "later", "now")
 }
 
-func (e *env[Tx]) stats() outbox.Stats {
+func (e *env[Tx]) stats() outboxtable.Stats {
 	e.Helper()
-	return get(e, "Stats", func() (outbox.Stats, error) { return e.backend().OutboxQueue().Stats(e.ctx) })
+	return get(e, "Stats", func() (outboxtable.Stats, error) { return e.backend.OutboxQueue().Stats(e.ctx) })
 }
 
 // outboxDelayed adds messages with a delay. The program's clock is two hours behind
 // the database's, and then two hours ahead.
 func outboxDelayed[Tx any](e *env[Tx]) {
-	e.backend()
 	add := func(clock time.Duration, id string) body[Tx] {
 		return func(ctx context.Context, tx Tx, _ []int) error {
-			a := outbox.Addition{Messages: []*yekbar.Message{letter(id, "")}, After: time.Hour}
+			a := outboxtable.Addition{Messages: []*yekbar.Message{letter(id, "")}, After: time.Hour}
 			a.NotBefore = time.Now().Add(clock + a.After)
 			return e.post(ctx, tx, a)
 		}
@@ -438,7 +423,6 @@ func outboxDelayed[Tx any](e *env[Tx]) {
 }
 
 func outboxOrdered[Tx any](e *env[Tx]) {
-	e.backend()
 	e.needLockWait()
 	if e.Blocked == nil {
 		e.Skip("the instance has no Blocked, so the check can't see who waits for a lock")
@@ -447,15 +431,15 @@ func outboxOrdered[Tx any](e *env[Tx]) {
 	if err != nil {
 		e.Fatalf("Begin: %v", err)
 	}
-	err = e.post(e.ctx, tx, outbox.Addition{Messages: []*yekbar.Message{letter("a-1", "a"), letter("b-1", "b")}, Ordered: true})
+	err = e.post(e.ctx, tx, outboxtable.Addition{Messages: []*yekbar.Message{letter("a-1", "a"), letter("b-1", "b")}, Ordered: true})
 	second := e.start(func() ([]yekbar.Claimed, error) {
 		return e.settle(claimsOf("m-1"), func(ctx context.Context, tx Tx, _ []int) error {
-			return e.post(ctx, tx, outbox.Addition{Messages: []*yekbar.Message{letter("b-2", "b"), letter("a-2", "a")}, Ordered: true})
+			return e.post(ctx, tx, outboxtable.Addition{Messages: []*yekbar.Message{letter("b-2", "b"), letter("a-2", "a")}, Ordered: true})
 		})
 	})
 	if err == nil {
 		e.apply("m-2", func(ctx context.Context, tx Tx, _ []int) error { // of another key
-			return e.post(ctx, tx, outbox.Addition{Messages: []*yekbar.Message{letter("c", "another-key")}, Ordered: true})
+			return e.post(ctx, tx, outboxtable.Addition{Messages: []*yekbar.Message{letter("c", "another-key")}, Ordered: true})
 		})
 		e.blocked(second)
 		select {
@@ -478,7 +462,6 @@ func outboxOrdered[Tx any](e *env[Tx]) {
 }
 
 func outboxInstallation[Tx any](e *env[Tx]) {
-	e.need(e.features.Outbox || e.features.Effects, "Outbox or Effects")
 	var ids []string
 	for _, commit := range []bool{false, true} {
 		e.inUsers(commit, func(_ Tx, s yekbar.Session) {
@@ -497,7 +480,6 @@ func outboxInstallation[Tx any](e *env[Tx]) {
 }
 
 func outboxDone[Tx any](e *env[Tx]) {
-	e.backend()
 	var ended Tx
 	e.apply("m-1", func(_ context.Context, tx Tx, _ []int) error {
 		ended = tx
@@ -510,7 +492,7 @@ func outboxDone[Tx any](e *env[Tx]) {
 }
 
 func outboxRings[Tx any](e *env[Tx]) {
-	bell := e.backend().OutboxBell()
+	bell := e.backend.OutboxBell()
 	rung := bell.Rung()
 	e.apply("m-1", e.adds("n"))
 	select {
@@ -537,7 +519,7 @@ func outboxRings[Tx any](e *env[Tx]) {
 		e.Error("a COMMIT with a message did not ring the bell")
 	}
 	rung = bell.Rung()
-	e.backend().OutboxAdded()
+	e.backend.OutboxAdded()
 	select {
 	case <-rung:
 	default:

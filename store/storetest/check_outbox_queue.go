@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 func outboxQueueChecks[Tx any]() []check[Tx] {
@@ -33,37 +33,37 @@ func outboxQueueChecks[Tx any]() []check[Tx] {
 }
 
 // lease calls Lease for a minute.
-func (e *env[Tx]) lease(relay string, release ...int) outbox.Leases {
+func (e *env[Tx]) lease(relay string, release ...int) outboxtable.Leases {
 	e.Helper()
-	return get(e, "Lease", func() (outbox.Leases, error) {
-		return e.backend().OutboxQueue().Lease(e.ctx, relay, release, time.Minute)
+	return get(e, "Lease", func() (outboxtable.Leases, error) {
+		return e.backend.OutboxQueue().Lease(e.ctx, relay, release, time.Minute)
 	})
 }
 
 // leased leases all lanes for one relay, and returns them by number.
-func (e *env[Tx]) leased() map[int]outbox.Lane {
+func (e *env[Tx]) leased() map[int]outboxtable.Lane {
 	e.Helper()
-	lanes := map[int]outbox.Lane{}
+	lanes := map[int]outboxtable.Lane{}
 	for _, lane := range e.lease("relay").Lanes {
 		lanes[lane.Number] = lane
 	}
-	if len(lanes) != outbox.Lanes {
-		e.Fatalf("a relay alone has %d lanes of %d", len(lanes), outbox.Lanes)
+	if len(lanes) != outboxtable.Lanes {
+		e.Fatalf("a relay alone has %d lanes of %d", len(lanes), outboxtable.Lanes)
 	}
 	return lanes
 }
 
 // settleRows calls Settle. lost is how many results Settle must not record.
-func (e *env[Tx]) settleRows(lost int, keep bool, ss ...outbox.Settled) {
+func (e *env[Tx]) settleRows(lost int, keep bool, ss ...outboxtable.Settled) {
 	e.Helper()
-	got := get(e, "Settle", func() (int, error) { return e.backend().OutboxQueue().Settle(e.ctx, ss, keep) })
+	got := get(e, "Settle", func() (int, error) { return e.backend.OutboxQueue().Settle(e.ctx, ss, keep) })
 	if got != lost {
 		e.Errorf("Settle did not record %d rows, want %d", got, lost)
 	}
 }
 
 // row returns the waiting row of a message, as a relay with these lanes has it.
-func (e *env[Tx]) row(id string, lanes map[int]outbox.Lane) *outbox.Row {
+func (e *env[Tx]) row(id string, lanes map[int]outboxtable.Lane) *outboxtable.Row {
 	e.Helper()
 	for _, row := range e.rows() {
 		if row.Message.ID == id {
@@ -76,10 +76,7 @@ func (e *env[Tx]) row(id string, lanes map[int]outbox.Lane) *outbox.Row {
 }
 
 func outboxBacklog[Tx any](e *env[Tx]) {
-	q, ok := e.backend().OutboxQueue().(outbox.BacklogQueue)
-	if !ok {
-		e.lacks("outbox.BacklogQueue")
-	}
+	q := e.backend.OutboxQueue()
 	lastPosition := func() int64 {
 		e.Helper()
 		return get(e, "LastPosition", func() (int64, error) { return q.LastPosition(e.ctx) })
@@ -92,7 +89,7 @@ func outboxBacklog[Tx any](e *env[Tx]) {
 	small.Subject = "s"
 	large.Payload = make([]byte, 1<<20)
 	e.mail("m-1", small, letter("held", "c"), letter("behind", "c"), large, letter("d", ""))
-	e.settleRows(0, false, outbox.Settled{Row: e.row("held", e.leased()), Hold: true, Next: time.Hour, Err: "refused"})
+	e.settleRows(0, false, outboxtable.Settled{Row: e.row("held", e.leased()), Hold: true, Next: time.Hour, Err: "refused"})
 	last := lastPosition()
 	e.mail("m-2", letter("new", "a"))
 	if got := lastPosition(); got <= last {
@@ -101,9 +98,9 @@ func outboxBacklog[Tx any](e *env[Tx]) {
 	var ids []string
 	after := int64(0)
 	for range 10 {
-		p := get(e, "NextComplete", func() (outbox.Page, error) { return q.NextComplete(e.ctx, allLanes(), after, last, 2) })
+		p := get(e, "NextComplete", func() (outboxtable.Page, error) { return q.NextComplete(e.ctx, allLanes(), after, last, 2) })
 		for _, row := range p.Rows {
-			if row.Complete && row.Message.ID == "a" && (row.Message.Subject != "s" || row.Message.Header.Get("n") != "v" || string(row.Message.Payload) != "a" || row.Lane.Number != outbox.LaneOf(small)) {
+			if row.Complete && row.Message.ID == "a" && (row.Message.Subject != "s" || row.Message.Header.Get("n") != "v" || string(row.Message.Payload) != "a" || row.Lane.Number != outboxtable.LaneOf(small)) {
 				e.Errorf("a complete row is %+v", row)
 			}
 			if (!row.Complete && len(row.Message.Payload) > 0) || row.Size < len(row.Message.Payload) {
@@ -126,7 +123,7 @@ func outboxBacklog[Tx any](e *env[Tx]) {
 func outboxLeases[Tx any](e *env[Tx]) {
 	tokens := map[int]int64{}
 	owners := map[int]string{}
-	take := func(relay string, got outbox.Leases, share int) {
+	take := func(relay string, got outboxtable.Leases, share int) {
 		e.Helper()
 		if got.Share != share {
 			e.Errorf("relay %s has a share of %d lanes, want %d", relay, got.Share, share)
@@ -144,7 +141,7 @@ func outboxLeases[Tx any](e *env[Tx]) {
 			tokens[lane.Number] = max(tokens[lane.Number], lane.Token)
 		}
 	}
-	numbers := func(ls []outbox.Lane) []int {
+	numbers := func(ls []outboxtable.Lane) []int {
 		var ns []int
 		for _, l := range ls {
 			ns = append(ns, l.Number)
@@ -152,20 +149,20 @@ func outboxLeases[Tx any](e *env[Tx]) {
 		return ns
 	}
 	a := e.lease("a")
-	take("a", a, outbox.Lanes)
-	if len(a.Lanes) != outbox.Lanes {
-		e.Fatalf("a relay alone has %d lanes of %d", len(a.Lanes), outbox.Lanes)
+	take("a", a, outboxtable.Lanes)
+	if len(a.Lanes) != outboxtable.Lanes {
+		e.Fatalf("a relay alone has %d lanes of %d", len(a.Lanes), outboxtable.Lanes)
 	}
-	take("b", e.lease("b"), outbox.Lanes/2)
+	take("b", e.lease("b"), outboxtable.Lanes/2)
 	if got := e.lease("a"); !slices.Equal(numbers(got.Lanes), numbers(a.Lanes)) || got.Lanes[0].Token != a.Lanes[0].Token {
 		e.Errorf("a renewal changed the lanes to %v", got.Lanes)
 	}
 	before := maps.Clone(tokens)
-	given := numbers(a.Lanes)[:outbox.Lanes/2]
-	take("a", e.lease("a", given...), outbox.Lanes/2)
+	given := numbers(a.Lanes)[:outboxtable.Lanes/2]
+	take("a", e.lease("a", given...), outboxtable.Lanes/2)
 	b := e.lease("b")
-	take("b", b, outbox.Lanes/2)
-	if len(b.Lanes) != outbox.Lanes/2 {
+	take("b", b, outboxtable.Lanes/2)
+	if len(b.Lanes) != outboxtable.Lanes/2 {
 		e.Errorf("the second relay has %d lanes", len(b.Lanes))
 	}
 	for _, lane := range b.Lanes {
@@ -176,23 +173,23 @@ func outboxLeases[Tx any](e *env[Tx]) {
 	e.later(2 * time.Minute) // all leases have ended
 	c := e.lease("c")
 	owners = map[int]string{}
-	take("c", c, outbox.Lanes)
-	if len(c.Lanes) != outbox.Lanes {
+	take("c", c, outboxtable.Lanes)
+	if len(c.Lanes) != outboxtable.Lanes {
 		e.Errorf("after the others' leases a relay has %d lanes", len(c.Lanes))
 	}
-	e.done("Leave", func() error { return e.backend().OutboxQueue().Leave(e.ctx, "c") })
-	if got := e.lease("d"); got.Share != outbox.Lanes || len(got.Lanes) != outbox.Lanes {
+	e.done("Leave", func() error { return e.backend.OutboxQueue().Leave(e.ctx, "c") })
+	if got := e.lease("d"); got.Share != outboxtable.Lanes || len(got.Lanes) != outboxtable.Lanes {
 		e.Errorf("after the others left a relay has %d lanes, its share is %d", len(got.Lanes), got.Share)
 	}
 }
 
 func outboxFreeLanes[Tx any](e *env[Tx]) {
-	if !get(e, "Wake", func() (outbox.Woken, error) { return e.backend().OutboxQueue().Wake(e.ctx, allLanes()) }).FreeLanes {
-		e.lacks("Woken.FreeLanes")
+	if !get(e, "Wake", func() (outboxtable.Woken, error) { return e.backend.OutboxQueue().Wake(e.ctx, allLanes()) }).FreeLanes {
+		e.Fatal("Wake reports no free lanes, although no relay has a lease")
 	}
-	want := func(free bool, when string, lanes ...outbox.Lane) {
+	want := func(free bool, when string, lanes ...outboxtable.Lane) {
 		e.Helper()
-		woken := get(e, "Wake", func() (outbox.Woken, error) { return e.backend().OutboxQueue().Wake(e.ctx, lanes) })
+		woken := get(e, "Wake", func() (outboxtable.Woken, error) { return e.backend.OutboxQueue().Wake(e.ctx, lanes) })
 		if woken.FreeLanes != free || len(woken.Rows) > 0 {
 			e.Errorf("%s, FreeLanes is %v and %d rows are released; want %v and none", when, woken.FreeLanes, len(woken.Rows), free)
 		}
@@ -200,16 +197,16 @@ func outboxFreeLanes[Tx any](e *env[Tx]) {
 	want(false, "when one relay has all lanes", e.lease("relay").Lanes...)
 	want(true, "when it has given one back", e.lease("relay", 7).Lanes...)
 	e.mail("m-1", letter("a", ""))
-	e.settleRows(0, false, outbox.Settled{Row: e.row("a", e.leased()), Next: time.Hour, Err: "refused"})
+	e.settleRows(0, false, outboxtable.Settled{Row: e.row("a", e.leased()), Next: time.Hour, Err: "refused"})
 	want(false, "for a relay without lanes")
 	e.later(2 * time.Hour)
 	want(true, "for a relay without lanes, after all leases have ended")
 }
 
-func sent(rows ...*outbox.Row) []outbox.Settled {
-	var ss []outbox.Settled
+func sent(rows ...*outboxtable.Row) []outboxtable.Settled {
+	var ss []outboxtable.Settled
 	for _, row := range rows {
-		ss = append(ss, outbox.Settled{Row: row, Sent: true})
+		ss = append(ss, outboxtable.Settled{Row: row, Sent: true})
 	}
 	return ss
 }
@@ -226,7 +223,7 @@ func outboxSent[Tx any](e *env[Tx]) {
 	e.settleRows(1, false, sent(rows[0])...)
 	e.settleRows(0, true, sent(rows[2], rows[3])...)
 	e.wantWaiting()
-	queue := e.backend().OutboxQueue()
+	queue := e.backend.OutboxQueue()
 	clean := func(keep time.Duration, want int) {
 		e.Helper()
 		got := get(e, "Clean", func() (int, error) {
@@ -252,9 +249,9 @@ func outboxFenced[Tx any](e *env[Tx]) {
 	stale := e.leased()
 	a, b, c := e.row("a", stale), e.row("b", stale), e.row("c", stale)
 	e.later(2 * time.Minute) // the lease has ended, and no other relay has the lanes
-	e.settleRows(1, false, outbox.Settled{Row: a, Hold: true, Next: time.Hour, Err: "late"})
+	e.settleRows(1, false, outboxtable.Settled{Row: a, Hold: true, Next: time.Hour, Err: "late"})
 	e.lease("another")
-	for _, s := range []outbox.Settled{
+	for _, s := range []outboxtable.Settled{
 		{Row: a, Hold: true, Next: time.Hour, Err: "late"}, {Row: a, Dead: true, Err: "late"}, {Row: b, Next: time.Hour, Err: "late"},
 	} {
 		e.settleRows(1, false, s)
@@ -274,11 +271,11 @@ func outboxFenced[Tx any](e *env[Tx]) {
 func outboxWakeFenced[Tx any](e *env[Tx]) {
 	e.mail("m-1", letter("a-1", "a"), letter("a-2", "a"))
 	first := e.row("a-1", e.leased())
-	e.settleRows(0, false, outbox.Settled{Row: first, Hold: true, Next: time.Hour, Err: "refused"})
+	e.settleRows(0, false, outboxtable.Settled{Row: first, Hold: true, Next: time.Hour, Err: "refused"})
 	e.later(2 * time.Hour)
-	wantKeys := func(n int, relay string, lanes ...outbox.Lane) {
+	wantKeys := func(n int, relay string, lanes ...outboxtable.Lane) {
 		e.Helper()
-		woken := get(e, "Wake", func() (outbox.Woken, error) { return e.backend().OutboxQueue().Wake(e.ctx, lanes) })
+		woken := get(e, "Wake", func() (outboxtable.Woken, error) { return e.backend.OutboxQueue().Wake(e.ctx, lanes) })
 		if len(woken.Keys) != n {
 			e.Errorf("Wake released %d keys for %s, want %d", len(woken.Keys), relay, n)
 		}
@@ -293,9 +290,9 @@ func outboxHeld[Tx any](e *env[Tx]) {
 	e.mail("m-1", letter("a-1", "a"), letter("b-1", "b"), letter("a-2", "a"), letter("a-3", "a"))
 	lanes := e.leased()
 	first := e.row("a-1", lanes)
-	e.settleRows(0, false, outbox.Settled{Row: first, Hold: true, Next: time.Hour, Err: "refused\x00"})
+	e.settleRows(0, false, outboxtable.Settled{Row: first, Hold: true, Next: time.Hour, Err: "refused\x00"})
 	// A held row is not to be published: its result is not recorded.
-	e.settleRows(1, false, outbox.Settled{Row: first, Dead: true, Err: "refused"})
+	e.settleRows(1, false, outboxtable.Settled{Row: first, Dead: true, Err: "refused"})
 	e.wantWaiting("b-1")
 	e.mail("m-2", letter("a-4", "a"), letter("b-2", "b"))
 	e.wantWaiting("b-1", "b-2")
@@ -310,7 +307,7 @@ func outboxHeld[Tx any](e *env[Tx]) {
 		e.Errorf("the head has %d attempts, want 1", head.Attempts)
 	}
 	// It fails again, and holds its key again.
-	e.settleRows(0, false, outbox.Settled{Row: head, Hold: true, Next: time.Hour, Err: "refused"})
+	e.settleRows(0, false, outboxtable.Settled{Row: head, Hold: true, Next: time.Hour, Err: "refused"})
 	e.wantWaiting("b-1", "b-2")
 	e.later(2 * time.Hour)
 	lanes = e.leased()
@@ -328,7 +325,7 @@ func outboxHeldLater[Tx any](e *env[Tx]) {
 	}
 	e.mail("m-1", append(ms, letter("b", "b"))...)
 	lanes := e.leased()
-	e.settleRows(0, false, outbox.Settled{Row: e.row("a-00", lanes), Hold: true, Next: time.Hour, Err: "refused"})
+	e.settleRows(0, false, outboxtable.Settled{Row: e.row("a-00", lanes), Hold: true, Next: time.Hour, Err: "refused"})
 	// Pages of 3 rows must get past the held ones to the only row of key b.
 	var got []string
 	after := int64(0)
@@ -353,7 +350,7 @@ func outboxHeldLater[Tx any](e *env[Tx]) {
 func outboxRetried[Tx any](e *env[Tx]) {
 	e.mail("m-1", letter("a", ""), letter("b", ""))
 	lanes := e.leased()
-	e.settleRows(0, false, outbox.Settled{Row: e.row("a", lanes), Next: time.Hour, Err: "refused"})
+	e.settleRows(0, false, outboxtable.Settled{Row: e.row("a", lanes), Next: time.Hour, Err: "refused"})
 	e.wantWaiting("b")
 	e.later(2 * time.Hour)
 	e.wantWaiting("a", "b")
@@ -366,9 +363,9 @@ func outboxDead[Tx any](e *env[Tx]) {
 	e.mail("m-1", letter("a-1", "a"), letter("a-2", "a"), letter("b-1", "b"), letter("b-2", "b"), letter("c", ""))
 	lanes := e.leased()
 	e.settleRows(0, false,
-		outbox.Settled{Row: e.row("a-1", lanes), Dead: true, Hold: true, Err: "too large"},
-		outbox.Settled{Row: e.row("b-1", lanes), Dead: true, Err: "too large"},
-		outbox.Settled{Row: e.row("c", lanes), Dead: true, Err: "too large"})
+		outboxtable.Settled{Row: e.row("a-1", lanes), Dead: true, Hold: true, Err: "too large"},
+		outboxtable.Settled{Row: e.row("b-1", lanes), Dead: true, Err: "too large"},
+		outboxtable.Settled{Row: e.row("c", lanes), Dead: true, Err: "too large"})
 	e.wantWaiting("b-2")
 	e.later(1000 * time.Hour)
 	e.wantWaiting("b-2")
@@ -383,8 +380,8 @@ func outboxHeldFor[Tx any](e *env[Tx]) {
 	e.mail("m-1", letter("a-1", "a"), letter("a-2", "a"), letter("a-3", "a"), letter("a-4", "a"), letter("a-5", "a"))
 	lanes := e.leased()
 	refused, taken, dead := e.row("a-1", lanes), e.row("a-2", lanes), e.row("a-3", lanes)
-	e.settleRows(0, false, outbox.Settled{Row: refused, Hold: true, Next: time.Hour, Err: "refused"})
-	e.settleRows(0, false, append(sent(taken), outbox.Settled{Row: dead, Dead: true, Err: "too large"})...)
+	e.settleRows(0, false, outboxtable.Settled{Row: refused, Hold: true, Next: time.Hour, Err: "refused"})
+	e.settleRows(0, false, append(sent(taken), outboxtable.Settled{Row: dead, Dead: true, Err: "too large"})...)
 	e.wantWaiting()
 	e.later(2 * time.Hour)
 	e.wantWaiting("a-1")

@@ -6,13 +6,12 @@ import (
 	"fmt"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 // bothWriters returns two functions that add a message in order: with SQL, and with the store.
 func (e *env[Tx]) bothWriters() (bySQL, byGo func(id, key string) body[Tx]) {
 	e.Helper()
-	e.backend()
 	if e.OutboxSQL == nil {
 		e.Skip("the instance has no OutboxSQL")
 	}
@@ -28,7 +27,7 @@ func (e *env[Tx]) bothWriters() (bySQL, byGo func(id, key string) body[Tx]) {
 	}
 	return bySQL, func(id, key string) body[Tx] {
 		return func(ctx context.Context, tx Tx, _ []int) error {
-			return e.post(ctx, tx, outbox.Addition{Messages: []*yekbar.Message{letter(id, key)}, Ordered: true})
+			return e.post(ctx, tx, outboxtable.Addition{Messages: []*yekbar.Message{letter(id, key)}, Ordered: true})
 		}
 	}
 }
@@ -43,9 +42,9 @@ func outboxSQLCommits[Tx any](e *env[Tx]) {
 		return errors.Join(byGo("a", "k")(ctx, tx, nil), bySQL("b", "k")(ctx, tx, nil), byGo("c", "k")(ctx, tx, nil))
 	})
 	e.wantWaiting("a", "b", "c")
-	lane := outbox.Lane{Number: outbox.LaneOf(letter("", "k"))}
-	page := get(e, "NextOf", func() (outbox.Page, error) { return e.backend().OutboxQueue().NextOf(e.ctx, lane, "k", 0, 10) })
-	if inLane := e.pageOf([]outbox.Lane{lane}, 0, 10); len(page.Rows) != 3 || len(inLane.Rows) != 3 {
+	lane := outboxtable.Lane{Number: outboxtable.LaneOf(letter("", "k"))}
+	page := get(e, "NextOf", func() (outboxtable.Page, error) { return e.backend.OutboxQueue().NextOf(e.ctx, lane, "k", 0, 10) })
+	if inLane := e.pageOf([]outboxtable.Lane{lane}, 0, 10); len(page.Rows) != 3 || len(inLane.Rows) != 3 {
 		e.Errorf("the key has %d rows and its lane %d, want 3", len(page.Rows), len(inLane.Rows))
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 )
 
 func parkAllChecks[Tx any]() []check[Tx] {
@@ -34,12 +33,11 @@ func inOneKey(h *yekbar.HeldMessage) *yekbar.HeldMessage {
 
 func (e *env[Tx]) parkAll(messages ...*yekbar.HeldMessage) []yekbar.Claimed {
 	e.Helper()
-	s := optional[abilities.ParkingStore](e)
+	s := e.backend
 	return get(e, "ParkAll", func() ([]yekbar.Claimed, error) { return s.ParkAll(e.ctx, messages, time.Minute) })
 }
 
 func parkAllNew[Tx any](e *env[Tx]) {
-	optional[abilities.ParkingStore](e)
 	e.apply("c-applied", e.adds("n"))
 	dead := e.bury("a-dead")
 	e.fail("b-new", "an error")
@@ -93,7 +91,7 @@ func parkAllInOrder[Tx any](e *env[Tx]) {
 }
 
 func parkAllOverIgnored[Tx any](e *env[Tx]) {
-	s := optional[abilities.ParkingStore](e)
+	s := e.backend
 	e.applyWithResult("m-1", ignoredNote)
 
 	e.refused("ParkAll of an ordered message with the ID of an ignored one", yekbar.ErrChanged, func() error {
@@ -110,7 +108,7 @@ func parkAllOverIgnored[Tx any](e *env[Tx]) {
 }
 
 func parkAllInFlight[Tx any](e *env[Tx]) {
-	s := optional[abilities.ParkingStore](e)
+	s := e.backend
 	e.needLockWait()
 	first := e.startInFlight("m-2", "n")
 

@@ -21,7 +21,7 @@ func rateChecks[Tx any]() []check[Tx] {
 // wantTurn asks for a turn. The times are in days.
 func (e *env[Tx]) wantTurn(consumer string, interval, within, want int) {
 	e.Helper()
-	s := optional[storage.RateStore](e)
+	s := e.backend
 	e.done("TakeTurn", func() error {
 		wait, taken, err := s.TakeTurn(e.ctx, consumer, time.Duration(interval)*turnDay, time.Duration(within)*turnDay)
 		if err == nil && (int(wait.Round(turnDay)/turnDay) != want || taken != (want <= within)) {
@@ -32,7 +32,7 @@ func (e *env[Tx]) wantTurn(consumer string, interval, within, want int) {
 }
 
 func turnsDiffer[Tx any](e *env[Tx]) {
-	s := optional[storage.RateStore](e)
+	s := e.backend
 	var callers sync.WaitGroup
 	var turns sync.Map
 	for range 8 {
@@ -57,7 +57,7 @@ func lateTurn[Tx any](e *env[Tx]) {
 }
 
 func pausedTurns[Tx any](e *env[Tx]) {
-	s := optional[storage.RateStore](e)
+	s := e.backend
 	read := func() (storage.EffectRate, error) { return s.ReadRate(e.ctx, suite) }
 	if r := get(e, "ReadRate", read); r.Now.IsZero() || r != (storage.EffectRate{Now: r.Now}) {
 		e.Errorf("ReadRate of a new effect returned %+v, want only Now", r)

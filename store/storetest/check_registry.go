@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func registryChecks[Tx any]() []check[Tx] {
@@ -28,9 +29,9 @@ func registryChecks[Tx any]() []check[Tx] {
 }
 
 func (e *env[Tx]) register(consumer, subscription string, former ...string) error {
-	s := e.registry()
+	s := e.backend
 	_, err := retry(e.ctx, func() (struct{}, error) {
-		return struct{}{}, s.Register(e.ctx, yekbar.Registration{Consumer: consumer, Subscription: subscription, FormerNames: former})
+		return struct{}{}, s.Register(e.ctx, storage.Registration{Consumer: consumer, Subscription: subscription, FormerNames: former})
 	})
 	return err
 }
@@ -57,7 +58,7 @@ func (e *env[Tx]) registerAtOnce(consumer, subscription string, former ...string
 }
 
 func subscriptions[Tx any](e *env[Tx]) {
-	s := e.registry()
+	s := e.backend
 	want := func(stored, subscription string) {
 		e.Helper()
 		var se *yekbar.SubscriptionError
@@ -77,9 +78,7 @@ func subscriptions[Tx any](e *env[Tx]) {
 	e.done("ConfirmSubscription", func() error { return s.ConfirmSubscription(e.ctx, suite, "nats B/x", someone) })
 	e.mustRegister(suite, "nats B/x")
 	want("nats B/x", "nats A/x")
-	if e.features.Operator {
-		e.wantActions("confirm ")
-	}
+	e.wantActions("confirm ")
 }
 
 // claimBy returns the claim of another consumer.
@@ -101,7 +100,6 @@ func (e *env[Tx]) wantStateBy(consumer, id string, state yekbar.State) yekbar.Cl
 }
 
 func renames[Tx any](e *env[Tx]) {
-	e.registry()
 	const many = 250
 	for i := range many {
 		e.apply(fmt.Sprintf("m-%03d", i), e.adds("n"))
@@ -109,21 +107,13 @@ func renames[Tx any](e *env[Tx]) {
 	e.applyWithResult("m-result", "result")
 	e.mustRegister(suite, "nats A/x")
 	held, claims := 0, many+1
-	if e.features.Holding {
-		e.park("parked", 0)
-		e.bury("dead")
-		held, claims = 2, claims+2
-	}
-	if e.features.Attempts {
-		e.fail("failing", "one")
-	}
-	if e.features.Positions {
-		e.done("SavePositions", func() error { return e.positions().SavePositions(e.ctx, suite, map[string]string{"a": "1", "b": "2"}) })
-		e.done("SavePositions", func() error { return e.positions().SavePositions(e.ctx, "new", map[string]string{"b": "3"}) })
-	}
-	if e.features.Operator {
-		e.done("SetPaused", func() error { return e.operator().SetPaused(e.ctx, suite, true, someone) })
-	}
+	e.park("parked", 0)
+	e.bury("dead")
+	held, claims = 2, claims+2
+	e.fail("failing", "one")
+	e.done("SavePositions", func() error { return e.backend.SavePositions(e.ctx, suite, map[string]string{"a": "1", "b": "2"}) })
+	e.done("SavePositions", func() error { return e.backend.SavePositions(e.ctx, "new", map[string]string{"b": "3"}) })
+	e.done("SetPaused", func() error { return e.backend.SetPaused(e.ctx, suite, true, someone) })
 	e.registerAtOnce("new", "nats A/x", suite) // as the workers of a new release do
 	e.mustRegister("new", "nats A/x", suite)   // as each later start does
 
@@ -134,31 +124,23 @@ func renames[Tx any](e *env[Tx]) {
 		e.Errorf("after its consumer was renamed, a message has the result %q, want \"result\"", got.Result)
 	}
 	e.wantClaims(claims)
-	if e.features.Holding {
-		e.wantStateBy("new", "parked", yekbar.StateParked)
-		e.wantStateBy("new", "dead", yekbar.StateDead)
-		hs := get(e, "TakeDue", func() ([]*yekbar.HeldMessage, error) { return e.holding().TakeDue(e.ctx, "new", 10, time.Hour) })
-		if len(hs) != 1 || hs[0].MessageID != "parked" || hs[0].Consumer != "new" {
-			e.Errorf("TakeDue for the new name returned %+v, want the message \"parked\" with the new name", hs)
-		}
-		e.wantDue(10, time.Hour)
-		e.wantHeld(held)
+	e.wantStateBy("new", "parked", yekbar.StateParked)
+	e.wantStateBy("new", "dead", yekbar.StateDead)
+	hs := get(e, "TakeDue", func() ([]*yekbar.HeldMessage, error) { return e.backend.TakeDue(e.ctx, "new", 10, time.Hour) })
+	if len(hs) != 1 || hs[0].MessageID != "parked" || hs[0].Consumer != "new" {
+		e.Errorf("TakeDue for the new name returned %+v, want the message \"parked\" with the new name", hs)
 	}
-	if e.features.Attempts {
-		got := get(e, "AddFailure", func() (yekbar.Attempts, error) { return e.attempts().AddFailure(e.ctx, "new", "failing", "two") })
-		e.wantAttempts("a failure after the consumer was renamed", got, 2, 0, false, "one", "two")
+	e.wantDue(10, time.Hour)
+	e.wantHeld(held)
+	got := get(e, "AddFailure", func() (storage.Attempts, error) { return e.backend.AddFailure(e.ctx, "new", "failing", "two") })
+	e.wantAttempts("a failure after the consumer was renamed", got, 2, 0, false, "one", "two")
+	e.wantPositions("new", map[string]string{"a": "1", "b": "3"})
+	e.wantPositions(suite, nil)
+	if st := e.status("new"); !st.Paused || st.PausedBy != someone {
+		e.Errorf("the status of a paused consumer after it was renamed is %+v, want Paused by %+v", st, someone)
 	}
-	if e.features.Positions {
-		e.wantPositions("new", map[string]string{"a": "1", "b": "3"})
-		e.wantPositions(suite, nil)
-	}
-	if e.features.Operator {
-		if st := e.status("new"); !st.Paused || st.PausedBy != someone {
-			e.Errorf("the status of a paused consumer after it was renamed is %+v, want Paused by %+v", st, someone)
-		}
-		if st := e.status(suite); st.Name != "" {
-			e.Errorf("Consumers lists the former name of a renamed consumer: %+v", st)
-		}
+	if st := e.status(suite); st.Name != "" {
+		e.Errorf("Consumers lists the former name of a renamed consumer: %+v", st)
 	}
 	e.wantCounter("unwanted", 0)
 }
@@ -186,8 +168,6 @@ func formerNames[Tx any](e *env[Tx]) {
 }
 
 func renamesBoth[Tx any](e *env[Tx]) {
-	e.registry()
-	e.holding()
 	states := []yekbar.State{yekbar.StateApplied, yekbar.StateParked, yekbar.StateDead}
 	put := func(consumer, id string, state yekbar.State) {
 		if state == yekbar.StateApplied {
@@ -226,14 +206,14 @@ func renamesBoth[Tx any](e *env[Tx]) {
 
 func (e *env[Tx]) wantPositions(consumer string, want map[string]string) {
 	e.Helper()
-	got := get(e, "Positions", func() (map[string]string, error) { return e.positions().Positions(e.ctx, consumer) })
+	got := get(e, "Positions", func() (map[string]string, error) { return e.backend.Positions(e.ctx, consumer) })
 	if !maps.Equal(got, want) {
 		e.Errorf("Positions(%q) returned %q, want %q", consumer, got, want)
 	}
 }
 
 func positionsKept[Tx any](e *env[Tx]) {
-	s := e.positions()
+	s := e.backend
 	save := func(consumer string, ps map[string]string) {
 		e.Helper()
 		e.done("SavePositions", func() error { return s.SavePositions(e.ctx, consumer, ps) })

@@ -22,7 +22,7 @@ func renamesBack[Tx any](e *env[Tx]) {
 			e.Errorf("Register of the former name %q returned error %v, want a *RenamedError", former, err)
 		}
 		for _, c := range []string{former, name} {
-			if _, paused, err := e.operator().Paused(e.ctx, c); paused != (c == former) || err != nil {
+			if _, paused, err := e.backend.Paused(e.ctx, c); paused != (c == former) || err != nil {
 				e.Errorf("after %q was renamed to %q, Paused of %q returned %v, %v; want only the former name paused", former, name, c, paused, err)
 			}
 		}
@@ -38,17 +38,16 @@ func renamesBack[Tx any](e *env[Tx]) {
 
 // renamesInSteps is for Yekbar's own stores.
 func renamesInSteps[Tx any](e *env[Tx]) {
-	optional[settings.Store](e)
 	pauseFirst := func(name, former string, want error) {
 		e.Helper()
-		err := e.registry().Register(e.ctx, yekbar.Registration{Consumer: name, Subscription: "s", FormerNames: []string{former}, PauseFirst: true})
+		err := e.backend.Register(e.ctx, storage.Registration{Consumer: name, Subscription: "s", FormerNames: []string{former}, PauseFirst: true})
 		if !errors.Is(err, want) {
 			e.Fatalf("Register of %q with the former name %q returned error %v, want %v", name, former, err, want)
 		}
 	}
 	wantPaused := func(want bool) {
 		e.Helper()
-		if _, paused, err := e.operator().Paused(e.ctx, suite); paused != want || err != nil {
+		if _, paused, err := e.backend.Paused(e.ctx, suite); paused != want || err != nil {
 			e.Errorf("Paused returned %v, %v; want %v", paused, err, want)
 		}
 	}
@@ -58,7 +57,7 @@ func renamesInSteps[Tx any](e *env[Tx]) {
 		pauseFirst("new", suite, settings.ErrMoveWaits)
 	}
 	e.done("SetPaused", func() error {
-		return e.operator().SetPaused(e.ctx, suite, false, yekbar.Actor{Name: "test", Reason: "a mistake"})
+		return e.backend.SetPaused(e.ctx, suite, false, yekbar.Actor{Name: "test", Reason: "a mistake"})
 	})
 	wantPaused(true)
 	e.wantState("early", yekbar.StateApplied)
@@ -72,13 +71,12 @@ func renamesInSteps[Tx any](e *env[Tx]) {
 
 // renamesOpenClaim is for Yekbar's own stores.
 func renamesOpenClaim[Tx any](e *env[Tx]) {
-	optional[settings.Store](e)
 	e.needLockWait()
 	e.mustRegister(suite, "s")
 	open := e.startInFlight("open", "n")
-	e.wantError(e.registry().Register(e.ctx, yekbar.Registration{Consumer: "new", FormerNames: []string{suite}, PauseFirst: true}), settings.ErrMoveWaits)
+	e.wantError(e.backend.Register(e.ctx, storage.Registration{Consumer: "new", FormerNames: []string{suite}, PauseFirst: true}), settings.ErrMoveWaits)
 	moving := e.start(func() ([]yekbar.Claimed, error) {
-		return nil, e.registry().Register(e.ctx, yekbar.Registration{Consumer: "new"})
+		return nil, e.backend.Register(e.ctx, storage.Registration{Consumer: "new"})
 	})
 	e.blocked(moving)
 	open.release <- nil
@@ -91,17 +89,17 @@ func renamesOpenClaim[Tx any](e *env[Tx]) {
 }
 
 func renamesCall[Tx any](e *env[Tx]) {
-	calls := optional[storage.EffectStore](e)
+	calls := e.backend
 	for _, consumer := range []string{"old", suite} {
 		h := held("m", yekbar.StateParked, yekbar.ReasonPlanned)
 		h.Consumer = consumer
 		e.wantHold(h)
 	}
-	if _, begun, err := calls.BeginCall(e.ctx, "old", "m", 0); !begun || err != nil {
+	if _, begun, err := calls.BeginCall(e.ctx, "old", "m", storage.AnyVersion, 0); !begun || err != nil {
 		e.Fatalf("the first BeginCall returned %v, %v; want true", begun, err)
 	}
 	e.mustRegister(suite, "s", "old")
-	if _, begun, err := calls.BeginCall(e.ctx, suite, "m", 0); begun || err != nil {
+	if _, begun, err := calls.BeginCall(e.ctx, suite, "m", storage.AnyVersion, 0); begun || err != nil {
 		e.Errorf("BeginCall under the new name returned %v, %v; want false, because a call has begun", begun, err)
 	}
 	e.wantHeld(1)
@@ -109,7 +107,6 @@ func renamesCall[Tx any](e *env[Tx]) {
 
 // renamesConflict is for Yekbar's own stores.
 func renamesConflict[Tx any](e *env[Tx]) {
-	optional[settings.Store](e)
 	const applied, parked, dead = yekbar.StateApplied, yekbar.StateParked, yekbar.StateDead
 
 	// The ID of each case has a claim that stays, and under the other name a held message with
@@ -183,7 +180,7 @@ func renamesConflict[Tx any](e *env[Tx]) {
 		want.Ordered = false // a conflict holds no key
 		e.wantWhole(got, want)
 
-		stored, err := e.operator().Claim(e.ctx, suite, got.MessageID)
+		stored, err := e.backend.Claim(e.ctx, suite, got.MessageID)
 		if err != nil || stored.State != dead || !bytes.Equal(stored.Fingerprint, want.Fingerprint) {
 			e.Errorf("the conflict of %q has the claim %+v, %v; want a dead claim with its own fingerprint", c.id, stored, err)
 		}
@@ -193,7 +190,7 @@ func renamesConflict[Tx any](e *env[Tx]) {
 
 // settingsKept is for Yekbar's own stores.
 func settingsKept[Tx any](e *env[Tx]) {
-	s := optional[settings.Store](e)
+	s := e.backend
 	raise := func(consumer string) {
 		_, err := retry(e.ctx, func() (struct{}, error) {
 			return struct{}{}, s.ChangeSettings(e.ctx, consumer, func(s *settings.Settings, _ time.Time) { s.Retention++ })

@@ -84,18 +84,13 @@ func migrations[Tx any](e *env[Tx]) {
 
 func missingTables[Tx any](e *env[Tx]) {
 	m := e.migrator()
-	checker, checks := yekbar.Find[yekbar.Checker](e.Store)
-	if checks {
-		if err := checker.Check(e.ctx); err != nil {
-			e.Errorf("Check of a fresh store returned error %v, want none", err)
-		}
+	if err := e.backend.Check(e.ctx); err != nil {
+		e.Errorf("Check of a fresh store returned error %v, want none", err)
 	}
 	if err := m.MigrateTo(e.ctx, 0); err != nil {
 		e.Fatalf("MigrateTo(0) returned error %v, want none", err)
 	}
-	if checks {
-		e.wantError(checker.Check(e.ctx), yekbar.ErrSchema)
-	}
+	e.wantError(e.backend.Check(e.ctx), yekbar.ErrSchema)
 	_, err := e.Store.Attempt(e.ctx, claimsOf("m-1"), e.adds("n"))
 	if !errors.Is(err, yekbar.ErrSchema) && !errors.Is(err, yekbar.ErrEnvironment) {
 		e.Errorf("an attempt without Yekbar's tables returned error %v, want one that wraps ErrSchema or ErrEnvironment", err)

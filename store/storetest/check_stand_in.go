@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
 
 func standInChecks[Tx any]() []check[Tx] {
@@ -17,7 +17,7 @@ func standInChecks[Tx any]() []check[Tx] {
 	}
 }
 
-func standInID(id string) string { return yekbar.HeldID([]byte(id)) }
+func standInID(id string) string { return messageids.Held([]byte(id)) }
 
 // parkStandIn parks a stand-in for a message, and behind it the message "next" of the same key.
 func (e *env[Tx]) parkStandIn(id string) {
@@ -28,7 +28,7 @@ func (e *env[Tx]) parkStandIn(id string) {
 }
 
 func (e *env[Tx]) endStandIn(own yekbar.Claim) error {
-	return optional[abilities.ParkingStore](e).EndStandIn(e.ctx, standInID(own.MessageID), own, own.Conflict)
+	return e.backend.EndStandIn(e.ctx, standInID(own.MessageID), own, own.Conflict)
 }
 
 func standInTakesOver[Tx any](e *env[Tx]) {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 func surveyChecks[Tx any]() []check[Tx] {
@@ -25,7 +25,7 @@ func surveyChecks[Tx any]() []check[Tx] {
 }
 
 func tallies[Tx any](e *env[Tx]) {
-	s := optional[storage.Surveyor](e)
+	s := e.backend
 	e.bury("d-1", func(h *yekbar.HeldMessage) { h.Reason = yekbar.ReasonUnknown })
 	e.park("p-1", 2*time.Hour)
 	e.park("p-2", time.Hour)
@@ -79,7 +79,7 @@ func tallies[Tx any](e *env[Tx]) {
 		}
 	}
 
-	want := get(e, "Consumers", func() ([]yekbar.ConsumerStatus, error) { return e.operator().Consumers(e.ctx) })
+	want := get(e, "Consumers", func() ([]yekbar.ConsumerStatus, error) { return e.backend.Consumers(e.ctx) })
 	got := get(e, "ListConsumers", func() ([]yekbar.ConsumerStatus, error) { return s.ListConsumers(e.ctx) })
 	if !slices.EqualFunc(got, want, func(g, w yekbar.ConsumerStatus) bool { return g.Name == w.Name && g.Parked+g.Dead == 0 }) {
 		e.Errorf("ListConsumers returned %+v, want these consumers without counts: %+v", got, want)
@@ -88,7 +88,7 @@ func tallies[Tx any](e *env[Tx]) {
 
 func (e *env[Tx]) heads(f storage.HeadFilter) (hs []*storage.Head) {
 	e.Helper()
-	for h, err := range optional[storage.Surveyor](e).Heads(e.ctx, f) {
+	for h, err := range e.backend.Heads(e.ctx, f) {
 		if err != nil {
 			e.Fatalf("Heads(%+v) returned error %v, want none", f, err)
 		}
@@ -109,7 +109,6 @@ func (e *env[Tx]) wantHeads(what string, got []*storage.Head, want ...string) {
 }
 
 func listsHeads[Tx any](e *env[Tx]) {
-	optional[storage.Surveyor](e)
 	for i, errs := range [][]string{
 		nil, {""}, {"first", `ends with a quote and a comma ",`}, {`a","b`, `ends with a backslash \`}, {strings.Repeat("ü", 700), "two\nlines \"ü\" \x00"},
 		{"first", strings.Repeat(`ü"`, 2000)},
@@ -155,22 +154,23 @@ func listsHeads[Tx any](e *env[Tx]) {
 }
 
 func listsCalled[Tx any](e *env[Tx]) {
-	optional[storage.Surveyor](e)
-	s := e.effects()
+	s := e.backend
 	e.mustPlan("m-1", planned("begun"), planned("waiting"), planned("undone"), planned("answered"))
 	e.beginCall("begun", 0, true)
 	c := e.beginCall("undone", 0, true)
 	get(e, "UndoCalls", func() (bool, error) { return s.UndoCalls(e.ctx, suite, "undone", c) })
-	e.done("EffectDone", func() error { return e.effectOperator().EffectDone(e.ctx, suite, "answered", nil, someone) })
+	e.done("EffectDone", func() error {
+		return e.backend.EffectDone(e.ctx, suite, "answered", storage.AnyVersion, nil, someone)
+	})
 	f := storage.HeadFilter{HeldFilter: yekbar.HeldFilter{Consumer: suite, State: yekbar.StateParked}, Called: true}
 	e.wantHeads("Heads with Called", e.heads(f), "answered", "begun")
 }
 
 func listsDiscarded[Tx any](e *env[Tx]) {
-	s, o, r := optional[storage.Surveyor](e), e.operator(), optional[storage.RestoreStore](e)
+	s, o, r := e.backend, e.backend, e.backend
 	discard := func(consumer, id string) {
 		e.Helper()
-		e.done("Discard", func() error { return o.Discard(e.ctx, consumer, id, someone) })
+		e.done("Discard", func() error { return o.Discard(e.ctx, consumer, id, storage.AnyVersion, someone) })
 	}
 	e.bury("renamed", func(h *yekbar.HeldMessage) { h.Consumer = "old" })
 	discard("old", "renamed")
@@ -184,7 +184,7 @@ func listsDiscarded[Tx any](e *env[Tx]) {
 	}
 	position := e.one("twice").Position
 	discard(suite, "twice")
-	e.done("Replay", func() error { return o.Replay(e.ctx, suite, "pruned", nil, someone) })
+	e.done("Replay", func() error { return o.Replay(e.ctx, suite, "pruned", storage.AnyVersion, nil, someone) })
 	e.applyParked("pruned", "n") // to restore it once its claim is gone would apply it twice
 	for _, id := range []string{"applied", "held again", "pruned"} {
 		e.done("Forget", func() error { return o.Forget(e.ctx, suite, id, someone) })
@@ -205,24 +205,21 @@ func listsDiscarded[Tx any](e *env[Tx]) {
 }
 
 func surveysOutbox[Tx any](e *env[Tx]) {
-	q, ok := e.backend().OutboxQueue().(outbox.SurveyQueue)
-	if !ok {
-		e.lacks("outbox.SurveyQueue")
-	}
+	q := e.backend.OutboxQueue()
 	first := letter("a-1", "a")
 	first.Header.Add("secret", "header")
 	e.mail("m-1", first, letter("a-2", "a"), letter("b-1", "b"), letter("b-2", "b"), letter("c", ""), letter("d", ""), letter("e", "a"))
 	lanes := e.leased()
-	e.settleRows(0, false, outbox.Settled{Row: e.row("a-1", lanes), Hold: true, Next: time.Hour, Err: "refused"})
+	e.settleRows(0, false, outboxtable.Settled{Row: e.row("a-1", lanes), Hold: true, Next: time.Hour, Err: "refused"})
 	for _, id := range []string{"b-1", "b-2"} {
-		e.settleRows(0, false, outbox.Settled{Row: e.row(id, lanes), Dead: true, Err: "too large"})
+		e.settleRows(0, false, outboxtable.Settled{Row: e.row(id, lanes), Dead: true, Err: "too large"})
 	}
-	e.settleRows(0, false, outbox.Settled{Row: e.row("c", lanes), Next: time.Hour, Err: "refused"})
+	e.settleRows(0, false, outboxtable.Settled{Row: e.row("c", lanes), Next: time.Hour, Err: "refused"})
 	e.settleRows(0, true, sent(e.row("d", lanes))...)
 
 	for _, limit := range []int64{100, 1} {
 		before := e.stats()
-		got := get(e, "StatsUpTo", func() (outbox.Stats, error) { return q.StatsUpTo(e.ctx, int(limit)) })
+		got := get(e, "StatsUpTo", func() (outboxtable.Stats, error) { return q.StatsUpTo(e.ctx, int(limit)) })
 		want := e.stats()
 		want.Waiting = min(want.Waiting, limit)
 		want.Dead = min(want.Dead, limit)
@@ -233,13 +230,13 @@ func surveysOutbox[Tx any](e *env[Tx]) {
 			e.Errorf("StatsUpTo(%d) returned %+v, want %+v", limit, got, want)
 		}
 	}
-	for _, f := range []outbox.Filter{{}, {State: outbox.Waiting, Limit: 3}, {OrderingKey: "b", State: outbox.Dead}} {
-		var got, want []*outbox.Row
+	for _, f := range []outboxtable.Filter{{}, {State: outboxtable.Waiting, Limit: 3}, {OrderingKey: "b", State: outboxtable.Dead}} {
+		var got, want []*outboxtable.Row
 		for r, err := range q.Heads(e.ctx, f) {
 			e.done("Heads", func() error { return err })
 			got = append(got, r)
 		}
-		for r, err := range q.(outbox.OperatorQueue).Rows(e.ctx, f) {
+		for r, err := range q.Rows(e.ctx, f) {
 			e.done("Rows", func() error { return err })
 			r.Size = len(r.Message.Payload)
 			r.Message.Payload = nil

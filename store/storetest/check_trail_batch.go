@@ -10,10 +10,7 @@ import (
 )
 
 func readsClaimsTogether[Tx any](e *env[Tx]) {
-	r, ok := e.trail().(trail.BatchReader)
-	if !ok {
-		e.lacks("trail.BatchReader")
-	}
+	r := e.trail()
 	const odd = `a "b", \{ü}?`
 	e.applyWithResult(odd, "a handler's result")
 	e.applyWithResult("ignored", ignoredNote)

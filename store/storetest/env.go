@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // An env is what a check works with: a fresh store, and helpers that fail the
@@ -17,33 +18,40 @@ import (
 type env[Tx any] struct {
 	testing.TB
 	*Instance[Tx]
-	fixture  Fixture[Tx]
-	features yekbar.Features
-	ctx      context.Context
+	fixture      Fixture[Tx]
+	backend      storage.Backend // of Instance.Store
+	hasOneWriter bool
+	ctx          context.Context
 }
 
 func newEnv[Tx any](t testing.TB, f Fixture[Tx], open func(testing.TB) *Instance[Tx]) *env[Tx] {
 	i := open(t)
-	if i.Store == nil || i.Add == nil || i.Insert == nil || i.Read == nil || i.Begin == nil || i.Claims == nil {
-		t.Fatal("storetest: an Instance needs Store, Add, Insert, Read, Begin and Claims")
+	if i.Store == nil || i.Add == nil || i.Insert == nil || i.Read == nil || i.Begin == nil || i.Claims == nil || i.Held == nil || i.Later == nil || i.Savepoint == nil {
+		t.Fatal("storetest: an Instance needs Store, Add, Insert, Read, Begin, Claims, Held, Later and Savepoint")
 	}
+	backend, err := storage.Of(i.Store)
+	if err != nil {
+		t.Fatalf("storetest: %v", err)
+	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	t.Cleanup(cancel)
-	return &env[Tx]{TB: t, Instance: i, fixture: f, features: i.Store.Features(), ctx: ctx}
+	return &env[Tx]{TB: t, Instance: i, fixture: f, backend: backend, hasOneWriter: storage.HasOneWriter(backend), ctx: ctx}
 }
 
-// need skips the check if the store doesn't declare a feature.
-func (e *env[Tx]) need(declared bool, feature string) {
+// lacks skips a check that needs one of the optional interfaces. Each store says at compile time
+// which of them it has, so none can get lost unnoticed.
+func (e *env[Tx]) lacks(optional string) {
 	e.Helper()
-	if !declared {
-		e.lacks("Features." + feature)
-	}
+	e.Skipf("the store is no %s", optional)
 }
 
 // needLockWait skips a check that has two transactions open at the same time.
 func (e *env[Tx]) needLockWait() {
 	e.Helper()
-	e.need(e.features.LockWait, "LockWait")
+	if e.hasOneWriter {
+		e.Skip("the database has one writer")
+	}
 }
 
 const suite = "suite" // the name of the consumer in most checks
@@ -168,9 +176,6 @@ func (e *env[Tx]) applyWithResult(id, result string) {
 // later moves the database's clock.
 func (e *env[Tx]) later(d time.Duration) {
 	e.Helper()
-	if e.Later == nil {
-		e.Fatal("storetest: a store with Features.Holding, Attempts or Retention needs Instance.Later")
-	}
 	if err := e.Later(e.ctx, d); err != nil {
 		e.Fatalf("Instance.Later(%v) returned error %v", d, err)
 	}
@@ -202,9 +207,6 @@ func (e *env[Tx]) wantClaims(want int) {
 
 func (e *env[Tx]) wantHeld(want int) {
 	e.Helper()
-	if e.Held == nil {
-		e.Fatal("storetest: a store with Features.Holding needs Instance.Held")
-	}
 	got, err := e.Held(e.ctx)
 	if err != nil {
 		e.Fatalf("Instance.Held returned error %v", err)

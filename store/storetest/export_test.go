@@ -11,9 +11,6 @@ import (
 	"time"
 )
 
-// OwnStores has the abilities that each of Yekbar's own stores may lack.
-var OwnStores = ownStores
-
 // Names returns the names of all checks.
 func Names() []string {
 	var names []string

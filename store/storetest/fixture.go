@@ -34,7 +34,7 @@ type Fixture[Tx any] struct {
 // have lower-case ASCII letters, digits and "-". The suite returns the errors
 // of these functions to the store, as a handler does.
 type Instance[Tx any] struct {
-	// Store is the store to test. Required.
+	// Store is the store to test, in the type that its users get. Required.
 	Store yekbar.Store[Tx]
 
 	// Add adds n to the counter key in tx. It creates a missing counter with the
@@ -54,21 +54,20 @@ type Instance[Tx any] struct {
 	// Claims returns the number of rows in processed_messages. Required.
 	Claims func(ctx context.Context) (int, error)
 
-	// Held returns the number of held messages. Required with Features.Holding.
+	// Held returns the number of held messages. Required.
 	Held func(ctx context.Context) (int, error)
 	// Later makes the database's clock appear later by d. It moves the clock, or
 	// moves all stored times into the past. A negative d sets the clock back.
-	// Required with Features.Holding, Attempts or Retention.
+	// Required.
 	Later func(ctx context.Context, d time.Duration) error
 	// Savepoint calls fn in a savepoint of tx. If fn fails, it rolls back to the
-	// savepoint and returns fn's error. Required with Features.Savepoints.
+	// savepoint and returns fn's error. Required.
 	Savepoint func(ctx context.Context, tx Tx, fn func(ctx context.Context, tx Tx) error) error
-	// Statements makes statements for a StatementStore. Required with
-	// Features.Statements.
+	// Statements makes statements for a StatementStore. Required if the store is one.
 	Statements *Statements
 
-	// Linked is a store over the same database that has Links in its Config. Only
-	// Yekbar's own stores have that. It may be Store itself.
+	// Linked is a store over the same database that has Links in its Config.
+	// It may be Store itself.
 	Linked yekbar.Store[Tx]
 
 	// Exec executes an SQL statement in tx. Nil for a store without SQL.

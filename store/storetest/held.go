@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // someone is the operator who makes the checks' changes.
@@ -27,9 +28,9 @@ func held(id string, state yekbar.State, reason string) *yekbar.HeldMessage {
 
 // hold calls Hold with retry. It returns false if Hold refused the message
 // because it was applied.
-func (e *env[Tx]) hold(s yekbar.HoldingStore, h *yekbar.HeldMessage) bool {
+func (e *env[Tx]) hold(s storage.Backend, h *yekbar.HeldMessage) bool {
 	e.Helper()
-	stored, err := retry(e.ctx, func() (bool, error) { return s.Hold(e.ctx, h) })
+	stored, err := retry(e.ctx, func() (bool, error) { return s.Hold(e.ctx, h, storage.AnyVersion) })
 	if err != nil {
 		e.Errorf("Hold of message %q as %s (reason %s) returned error %v, want none", h.MessageID, h.State, h.Reason, err)
 	}
@@ -39,7 +40,7 @@ func (e *env[Tx]) hold(s yekbar.HoldingStore, h *yekbar.HeldMessage) bool {
 // wantHold calls Hold, which must accept the message.
 func (e *env[Tx]) wantHold(h *yekbar.HeldMessage) {
 	e.Helper()
-	if !e.hold(e.holding(), h) {
+	if !e.hold(e.backend, h) {
 		e.Errorf("Hold of message %q as %s returned false (already applied), want true: no delivery of it was applied", h.MessageID, h.State)
 	}
 }
@@ -62,7 +63,7 @@ func (e *env[Tx]) holdNew(id string, state yekbar.State, reason string, change .
 	for _, c := range change {
 		c(h)
 	}
-	if !e.hold(e.holding(), h) {
+	if !e.hold(e.backend, h) {
 		e.Fatalf("Hold of the new message %q returned false (already applied), want true", id)
 	}
 	return h
@@ -76,7 +77,7 @@ func ofKey(key string) func(*yekbar.HeldMessage) {
 // take calls TakeDue.
 func (e *env[Tx]) take(limit int, lease time.Duration) []*yekbar.HeldMessage {
 	e.Helper()
-	return get(e, "TakeDue", func() ([]*yekbar.HeldMessage, error) { return e.holding().TakeDue(e.ctx, suite, limit, lease) })
+	return get(e, "TakeDue", func() ([]*yekbar.HeldMessage, error) { return e.backend.TakeDue(e.ctx, suite, limit, lease) })
 }
 
 // takeOne calls TakeDue, which must return one message.
@@ -156,7 +157,7 @@ func (e *env[Tx]) wantState(id string, want yekbar.State) {
 // list collects what OperatorStore.Held returns.
 func (e *env[Tx]) list(f yekbar.HeldFilter) []*yekbar.HeldMessage {
 	e.Helper()
-	s := e.operator()
+	s := e.backend
 	return get(e, "OperatorStore.Held", func() (all []*yekbar.HeldMessage, _ error) {
 		for h, err := range s.Held(e.ctx, f) {
 			if err != nil {

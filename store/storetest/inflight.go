@@ -53,7 +53,7 @@ func (e *env[Tx]) await(r *running, what string) {
 // Instance.Blocked it returns at once.
 func (e *env[Tx]) blocked(rs ...*running) {
 	e.Helper()
-	if e.Blocked == nil || !e.features.LockWait {
+	if e.Blocked == nil || e.hasOneWriter {
 		return
 	}
 	ctx, cancel := context.WithCancel(e.ctx)

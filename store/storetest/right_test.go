@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/store/internal/memfixture"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/store/storetest"
@@ -24,20 +26,21 @@ type (
 // A right store is a memstore that also has statements and tables to migrate. So
 // it has everything that the suite checks, and twins can do all of it wrong.
 type right struct {
-	mem     atomic.Pointer[memstore.Store]
+	*memtest.Store
+	public  yekbar.OperatorStore
 	version atomic.Int32
 	spoilt  atomic.Bool // Instance.Spoil was called: the table of results refuses rows
 }
 
 func newRight() (*right, *instance) {
-	r := &right{}
-	r.mem.Store(memstore.NewWith(memstore.Config{Links: true}))
+	public := memstore.NewWith(memstore.Config{Links: true})
+	r := &right{Store: memtest.Of(public), public: public}
 	r.version.Store(1)
-	i := memfixture.Over(r.mem.Load)
+	i := memfixture.Over(r.Store)
 	i.Store, i.Linked = r, r
 	i.Missing = func(_ context.Context, t tx) error { return fail(t, "no such table") }
 	i.Spoil = func(context.Context) error { r.spoilt.Store(true); return nil }
-	i.OutboxSQL = r.outboxSQL(func(*outbox.Addition) {})
+	i.OutboxSQL = r.outboxSQL(func(*outboxtable.Addition) {})
 	i.Statements = &storetest.Statements{
 		Add:    func(key string, n int) yekbar.Statement { return yekbar.Statement{SQL: "add", Args: []any{key, n}} },
 		Update: func(key string, n int) yekbar.Statement { return yekbar.Statement{SQL: "update", Args: []any{key, n}} },
@@ -50,23 +53,34 @@ func fixture(open func(t testing.TB) *instance) storetest.Fixture[tx] {
 	return storetest.Fixture[tx]{New: open, NewSingle: open, Dialect: "memory"}
 }
 
-func (r *right) Features() yekbar.Features {
-	f := r.mem.Load().Features()
-	f.Statements = true
-	return f
-}
+// Unwrap leads only to the public store's methods for operators, and not to its backend.
+func (r *right) Unwrap() any { return struct{ yekbar.OperatorStore }{r.public} }
 
 func (r *right) Bind(t tx) (yekbar.Session, error) {
-	s, err := r.mem.Load().Bind(t)
-	if err == nil && r.spoilt.Load() {
-		return spoiltSession{s, t}, nil
+	s, err := r.Store.Bind(t)
+	if err != nil {
+		return nil, err
 	}
-	return s, err
+
+	if r.spoilt.Load() {
+		return spoiltSession{s.(storage.Session), t}, nil
+	}
+	return statementSession{s.(storage.UndoSession), t}, nil
+}
+
+// A statementSession is memstore's session with statements.
+type statementSession struct {
+	storage.UndoSession
+	t tx
+}
+
+func (s statementSession) Execute(_ context.Context, ss []yekbar.Statement) error {
+	return execute(s.t, ss)
 }
 
 // spoiltSession is a session whose SetResult fails.
 type spoiltSession struct {
-	yekbar.Session
+	storage.Session
 	t tx
 }
 
@@ -84,7 +98,7 @@ func (r *right) Attempt(ctx context.Context, cs []yekbar.Claim, fn body) ([]yekb
 	if err := r.Check(ctx); err != nil {
 		return nil, err
 	}
-	got, err := r.mem.Load().Attempt(ctx, cs, fn)
+	got, err := r.Store.Attempt(ctx, cs, fn)
 	if errors.Is(err, yekbar.ErrRolledBack) && r.spoilt.Load() {
 		err = fmt.Errorf("%w: the table results refused a row: %w", yekbar.ErrEnvironment, err)
 	}
@@ -143,7 +157,7 @@ func (r *right) MigrateTo(_ context.Context, version int) error {
 		return fmt.Errorf("there is no version %d", version)
 	}
 	if r.version.Swap(int32(version)) == 1 && version == 0 {
-		r.mem.Store(memstore.New())
+		r.GoBackTo(memtest.New())
 	}
 	return nil
 }
@@ -154,8 +168,7 @@ func (r *right) SchemaVersion(context.Context) (have, want int, err error) {
 	return int(r.version.Load()), 1, nil
 }
 
-// TestRight runs all checks on the right store. Each must pass, except the checks of
-// undeclared features, which must be skipped.
+// TestRight runs all checks on the right store. Each must pass.
 func TestRight(t *testing.T) {
 	for _, name := range storetest.Names() {
 		t.Run(name, func(t *testing.T) {

@@ -13,8 +13,8 @@ const alarmHolds = "effects: during the alarm of a restore, no call begins and n
 
 var alarmTwins = []twin{
 	{"begins calls during an alarm", []string{alarmHolds}, calls(func(r *right, s *calling) {
-		s.begin = func(ctx context.Context, consumer, messageID string, repeat time.Duration) (storage.EffectCalls, bool, error) {
-			c, begun, err := r.BeginCall(ctx, consumer, messageID, repeat)
+		s.begin = func(ctx context.Context, consumer, messageID string, version yekbar.Version, repeat time.Duration) (storage.EffectCalls, bool, error) {
+			c, begun, err := r.BeginCall(ctx, consumer, messageID, version, repeat)
 			if errors.Is(err, yekbar.ErrRestoreAlarm) {
 				return storage.EffectCalls{Calls: 1}, true, nil
 			}

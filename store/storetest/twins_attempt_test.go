@@ -88,7 +88,7 @@ var attemptTwins = []twin{
 			}
 			return nil, err
 		})},
-	{"returns errors without what they wrap", []string{"a failed attempt stores nothing", "a deadlock in the handler is transient, even if the handler hides it", "if the context ends during the handler, nothing is stored", "a store behind MapTx keeps its features"},
+	{"returns errors without what they wrap", []string{"a failed attempt stores nothing", "a deadlock in the handler is transient, even if the handler hides it", "if the context ends during the handler, nothing is stored", "a store behind MapTx keeps its whole contract"},
 		failures(func(_ []yekbar.Claim, err error) ([]yekbar.Claimed, error) { return nil, errors.New(err.Error()) })},
 	{"returns every failure as ErrUnavailable", []string{"a unique violation in the handler's table is not a duplicate", "a constraint violation in the handler's table is not a duplicate"},
 		failures(func(_ []yekbar.Claim, err error) ([]yekbar.Claimed, error) {
@@ -191,22 +191,6 @@ var attemptTwins = []twin{
 			}
 			return got, err
 		})},
-	{"accepts a batch without declaring it", []string{"without Features.Batch a batch is refused"},
-		func(r *right, _ *instance) yekbar.Store[tx] {
-			return declaring{r, func(f *yekbar.Features) { f.Batch = false }}
-		}},
-}
-
-// declaring is the right store with other declared Features.
-type declaring struct {
-	*right
-	change func(*yekbar.Features)
-}
-
-func (d declaring) Features() yekbar.Features {
-	f := d.right.Features()
-	d.change(&f)
-	return f
 }
 
 var boundaryTwins = []twin{

@@ -6,18 +6,6 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
-func (r *right) DiscardMany(ctx context.Context, consumer string, messages map[string]yekbar.Version, by yekbar.Actor) ([]string, error) {
-	return r.mem.Load().DiscardMany(ctx, consumer, messages, by)
-}
-
-func (r *right) MakeDueMany(ctx context.Context, consumer string, messages map[string]yekbar.Version, by yekbar.Actor) ([]string, error) {
-	return r.mem.Load().MakeDueMany(ctx, consumer, messages, by)
-}
-
-func (r *right) RestoreMany(ctx context.Context, consumer string, ids []string, by yekbar.Actor) ([]string, error) {
-	return r.mem.Load().RestoreMany(ctx, consumer, ids, by)
-}
-
 // sweeping is the right store with a DiscardMany that ignores versions.
 type sweeping struct{ *right }
 

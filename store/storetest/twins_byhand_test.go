@@ -6,20 +6,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
-
-func (r *right) ReplayAnyway(ctx context.Context, consumer, messageID string, payload []byte, by yekbar.Actor) error {
-	return r.mem.Load().ReplayAnyway(ctx, consumer, messageID, payload, by)
-}
-
-func (r *right) Restore(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
-	return r.mem.Load().Restore(ctx, consumer, messageID, by)
-}
-
-func (r *right) FindClaims(ctx context.Context, consumer, id string) ([]string, error) {
-	return r.mem.Load().FindClaims(ctx, consumer, id)
-}
 
 // restoring is the right store with another Restore.
 type restoring struct {
@@ -45,14 +34,18 @@ func (s endFinder) FindClaims(_ context.Context, consumer, id string) (found []s
 
 var byHandTwins = []twin{
 	{"replays a message with a conflict without being forced", []string{"a message that may have taken effect is replayed by ReplayAnyway only"},
-		operates(func(r *right, s *operating) { s.replay = r.ReplayAnyway })},
+		operates(func(r *right, s *operating) {
+			s.replay = func(ctx context.Context, consumer, id string, version yekbar.Version, payload []byte, by yekbar.Actor) error {
+				return r.ReplayAnyway(ctx, consumer, id, version, payload, by)
+			}
+		})},
 	{"replays a message that was never decoded as an empty one", []string{"a message that was never decoded is replayed only with a new payload"},
 		operates(func(r *right, s *operating) {
-			s.replay = func(ctx context.Context, consumer, messageID string, payload []byte, by yekbar.Actor) error {
+			s.replay = func(ctx context.Context, consumer, messageID string, version yekbar.Version, payload []byte, by yekbar.Actor) error {
 				if payload == nil {
 					payload = []byte{}
 				}
-				return r.Replay(ctx, consumer, messageID, payload, by)
+				return r.Replay(ctx, consumer, messageID, version, payload, by)
 			}
 		})},
 	{"restores a message behind the later ones of its key", []string{"Restore brings back a discarded message"},
@@ -68,7 +61,7 @@ var byHandTwins = []twin{
 					if err := r.Forget(ctx, consumer, messageID, by); err != nil {
 						return err
 					}
-					if _, err := r.Hold(ctx, h); err != nil {
+					if _, err := r.Hold(ctx, h, storage.AnyVersion); err != nil {
 						return err
 					}
 				}
@@ -77,13 +70,13 @@ var byHandTwins = []twin{
 		}},
 	{"restores a message that still waits to be sent", []string{"outbox: Restore brings back a discarded message"},
 		posts(func(_ *right, p *post) {
-			p.restore = func(q fullQueue, ctx context.Context, messageID string, by yekbar.Actor) error {
-				for r, err := range q.Rows(ctx, outbox.Filter{}) {
+			p.restore = func(q outboxtable.Queue, ctx context.Context, messageID string, by yekbar.Actor) error {
+				for r, err := range q.Rows(ctx, outboxtable.Filter{}) {
 					if err != nil {
 						return err
 					}
 					if r.Message.ID == messageID {
-						if err := q.Discard(ctx, r.Position, by); err != nil {
+						if err := q.Discard(ctx, r.Position, storage.AnyVersion, by); err != nil {
 							return err
 						}
 					}

@@ -55,9 +55,9 @@ var claimTwins = []twin{
 		[]string{"envelopes are stored unchanged", "the claim of an ignored message has no envelope, and its successor has its own"},
 		answers(func(given yekbar.Claim, c *yekbar.Claimed) { c.Envelope = given.Envelope })},
 	{"holds messages without their types", []string{"the claim of a held message has its envelope", "a rename keeps envelopes, and compares them"},
-		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage) (bool, error) {
+		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage, version yekbar.Version) (bool, error) {
 			h.Message.Type = ""
-			return r.Hold(ctx, &h)
+			return r.Hold(ctx, &h, version)
 		})},
 	{"trims fingerprints", []string{"fingerprints are stored unchanged"}, answers(func(_ yekbar.Claim, c *yekbar.Claimed) {
 		c.Fingerprint = []byte(strings.TrimRight(string(c.Fingerprint), "\x00 "))

@@ -7,16 +7,16 @@ import (
 	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-type clearFunc func(ctx context.Context, r *right, s storage.AttemptSession, in yekbar.AttemptStore, consumer, messageID string) (bool, error)
+type clearFunc func(ctx context.Context, r *right, consumer, messageID string) error
 
-// clearing is the right store with another storage.AttemptSession.
+// clearing is the right store with another storage.Session.
 type clearing struct {
 	*right
 	wrong clearFunc
 }
 
 type clearer struct {
-	storage.AttemptSession
+	storage.Session
 	c clearing
 }
 
@@ -25,30 +25,21 @@ func (c clearing) Bind(t tx) (yekbar.Session, error) {
 	if err != nil {
 		return nil, err
 	}
-	return clearer{s.(storage.AttemptSession), c}, nil
+	return clearer{s.(storage.Session), c}, nil
 }
 
-func (s clearer) ClearAttempts(ctx context.Context, in yekbar.AttemptStore, consumer, messageID string) (bool, error) {
-	return s.c.wrong(ctx, s.c.right, s.AttemptSession, in, consumer, messageID)
+func (s clearer) ClearAttempts(ctx context.Context, consumer, messageID string) error {
+	return s.c.wrong(ctx, s.c.right, consumer, messageID)
 }
 
 func clears(mistake string, wrong clearFunc) twin {
-	return twin{mistake, []string{"a session deletes attempts with COMMIT, and only those of its own store"},
+	return twin{mistake, []string{"a session deletes attempts with COMMIT"},
 		func(r *right, _ *instance) yekbar.Store[tx] { return clearing{r, wrong} }}
 }
 
 var clearTwins = []twin{
-	clears("deletes a session's attempts at once", func(ctx context.Context, r *right, _ storage.AttemptSession, in yekbar.AttemptStore, consumer, id string) (bool, error) {
-		if _, own := in.(clearing); !own {
-			return false, nil
-		}
-		return true, r.ClearAttempts(ctx, consumer, id)
+	clears("deletes a session's attempts at once", func(ctx context.Context, r *right, consumer, id string) error {
+		return r.ClearAttempts(ctx, consumer, id)
 	}),
-	clears("keeps the attempts that a session has cleared", func(_ context.Context, _ *right, _ storage.AttemptSession, in yekbar.AttemptStore, _, _ string) (bool, error) {
-		_, own := in.(clearing)
-		return own, nil
-	}),
-	clears("bypasses a store that wraps it", func(ctx context.Context, r *right, s storage.AttemptSession, _ yekbar.AttemptStore, consumer, id string) (bool, error) {
-		return s.ClearAttempts(ctx, r.mem.Load(), consumer, id)
-	}),
+	clears("keeps the attempts that a session has cleared", func(context.Context, *right, string, string) error { return nil }),
 }

@@ -6,10 +6,6 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
-func (r *right) RecordAfter(ctx context.Context, e yekbar.AuditEntry, newest int64) (bool, error) {
-	return r.mem.Load().RecordAfter(ctx, e, newest)
-}
-
 type recordsAlways struct{ *right }
 
 func (s recordsAlways) RecordAfter(ctx context.Context, e yekbar.AuditEntry, _ int64) (bool, error) {

@@ -6,15 +6,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
-
-func (r *right) Entities(ctx context.Context, consumer, name string, limit int) ([]yekbar.StoredEntity, error) {
-	return r.mem.Load().Entities(ctx, consumer, name, limit)
-}
-
-func (r *right) ResetEntity(ctx context.Context, consumer string, from yekbar.Entity, to *yekbar.Entity, by yekbar.Actor) error {
-	return r.mem.Load().ResetEntity(ctx, consumer, from, to, by)
-}
 
 const (
 	raisesApart   = "raises versions in a transaction of their own"
@@ -34,22 +27,22 @@ type wrongEntities struct {
 }
 
 type wrongEntitySession struct {
-	yekbar.EntitySession
+	storage.StatementSession
 	store wrongEntities
 }
 
 func (w wrongEntities) Bind(t tx) (yekbar.Session, error) {
 	s, err := w.right.Bind(t)
-	return wrongEntitySession{s.(yekbar.EntitySession), w}, err
+	return wrongEntitySession{s.(storage.StatementSession), w}, err
 }
 
 func (s wrongEntitySession) RaiseVersions(ctx context.Context, consumer string, es []yekbar.StoredEntity, wait time.Duration) (stored []yekbar.Entity, err error) {
-	switch mem := s.store.mem.Load(); s.store.mistake {
+	switch mem := s.store.Store; s.store.mistake {
 	case raisesApart:
 		err = mem.InTx(ctx, func(ctx context.Context, t tx) error {
 			own, err := mem.Bind(t)
 			if err == nil {
-				stored, err = own.(yekbar.EntitySession).RaiseVersions(ctx, consumer, es, wait)
+				stored, err = own.(storage.Session).RaiseVersions(ctx, consumer, es, wait)
 			}
 			return err
 		})
@@ -61,25 +54,25 @@ func (s wrongEntitySession) RaiseVersions(ctx context.Context, consumer string, 
 			es[i].Version = int64(float64(es[i].Version))
 		}
 	}
-	return s.EntitySession.RaiseVersions(ctx, consumer, es, wait)
+	return s.StatementSession.RaiseVersions(ctx, consumer, es, wait)
 }
 
 func (s wrongEntitySession) WatchUse() func() bool {
-	return s.EntitySession.(interface{ WatchUse() func() bool }).WatchUse()
+	return s.StatementSession.(interface{ WatchUse() func() bool }).WatchUse()
 }
 
 func (s wrongEntitySession) Claim(ctx context.Context, c yekbar.Claim) (yekbar.Claimed, error) {
 	if s.store.mistake == takesNoHeld {
 		return yekbar.Claimed{Fresh: true}, nil
 	}
-	return s.EntitySession.Claim(ctx, c)
+	return s.StatementSession.Claim(ctx, c)
 }
 
 func (s wrongEntitySession) Record(ctx context.Context, e yekbar.AuditEntry) error {
 	if s.store.mistake == recordsNone {
 		return nil
 	}
-	return s.EntitySession.Record(ctx, e)
+	return s.StatementSession.Record(ctx, e)
 }
 
 // dropIf deletes a consumer's highest entity, if the store has this mistake.
@@ -95,14 +88,14 @@ func (w wrongEntities) Prune(ctx context.Context, consumer string, limit int) (i
 	if err := w.dropIf(ctx, prunesEntity, consumer); err != nil {
 		return 0, false, err
 	}
-	return w.mem.Load().Prune(ctx, consumer, limit)
+	return w.Store.Prune(ctx, consumer, limit)
 }
 
-func (w wrongEntities) Register(ctx context.Context, r yekbar.Registration) error {
+func (w wrongEntities) Register(ctx context.Context, r storage.Registration) error {
 	if err := w.dropIf(ctx, leavesEntity, r.FormerNames[0]); err != nil {
 		return err
 	}
-	return w.mem.Load().Register(ctx, r)
+	return w.Store.Register(ctx, r)
 }
 
 func (w wrongEntities) ResetEntity(ctx context.Context, consumer string, from yekbar.Entity, to *yekbar.Entity, by yekbar.Actor) error {

@@ -5,9 +5,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
-
-func (r *right) Eraser() erasure.Eraser { return r.mem.Load().Eraser() }
 
 type erasesWrongly struct {
 	*right
@@ -36,7 +35,7 @@ const (
 func (w wrongEraser) Erase(ctx context.Context, t erasure.Trace, force bool, by yekbar.Actor) (bool, error) {
 	switch {
 	case w.mistake == onlyDiscards && force:
-		return true, w.store.Discard(ctx, t.Consumer, t.MessageID, by)
+		return true, w.store.Discard(ctx, t.Consumer, t.MessageID, storage.AnyVersion, by)
 	case w.mistake == sparesOutbox && t.Place == erasure.InOutboxLog:
 		return false, nil
 	}
@@ -56,7 +55,7 @@ func (w wrongEraser) ExpireCopies(ctx context.Context, s erasure.Step) ([]int64,
 
 func (w wrongEraser) ExpireDead(ctx context.Context, s erasure.Step) ([]int64, error) {
 	if w.mistake == expiresUnclear {
-		_ = w.store.Discard(ctx, s.Consumer, yekbar.ReasonUnknown, s.By) // only the first call finds it
+		_ = w.store.Discard(ctx, s.Consumer, yekbar.ReasonUnknown, storage.AnyVersion, s.By) // only the first call finds it
 	}
 	return w.Eraser.ExpireDead(ctx, s)
 }

@@ -6,10 +6,6 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
-func (r *right) CountFailures(ctx context.Context, consumer, messageID string) (int, error) {
-	return r.mem.Load().CountFailures(ctx, consumer, messageID)
-}
-
 type readsNoFailures struct{ *right }
 
 func (readsNoFailures) CountFailures(context.Context, string, string) (int, error) { return 0, nil }

@@ -8,30 +8,6 @@ import (
 	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-func (r *right) MinuteClock(ctx context.Context) (time.Time, error) {
-	return r.mem.Load().MinuteClock(ctx)
-}
-
-func (r *right) SaveMinutes(ctx context.Context, rows []storage.WorkerMinute) error {
-	return r.mem.Load().SaveMinutes(ctx, rows)
-}
-
-func (r *right) PruneMinutes(ctx context.Context, before time.Time) (bool, error) {
-	return r.mem.Load().PruneMinutes(ctx, before)
-}
-
-func (r *right) Minutes(ctx context.Context, width time.Duration, from time.Time) ([]storage.WorkerMinute, error) {
-	return r.mem.Load().Minutes(ctx, width, from)
-}
-
-func (r *right) LastMinutes(ctx context.Context, width time.Duration, from time.Time) ([]storage.WorkerMinute, error) {
-	return r.mem.Load().LastMinutes(ctx, width, from)
-}
-
-func (r *right) SumMinutes(ctx context.Context, width time.Duration, from time.Time) ([]storage.WorkerMinute, error) {
-	return r.mem.Load().SumMinutes(ctx, width, from)
-}
-
 type (
 	lastWriteWins struct{ *right }
 	sumsNothing   struct{ *right }

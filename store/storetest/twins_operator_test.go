@@ -9,14 +9,15 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // operating is the right store with other operator's methods. A nil field keeps
 // the right method.
 type operating struct {
 	*right
-	replay    func(ctx context.Context, consumer, messageID string, payload []byte, by yekbar.Actor) error
-	discard   func(ctx context.Context, consumer, messageID string, by yekbar.Actor) error
+	replay    func(ctx context.Context, consumer, messageID string, version yekbar.Version, payload []byte, by yekbar.Actor) error
+	discard   func(ctx context.Context, consumer, messageID string, version yekbar.Version, by yekbar.Actor) error
 	makeDue   func() error
 	forget    func() error
 	consumers func(all []yekbar.ConsumerStatus)
@@ -34,25 +35,25 @@ func (s operating) Record(ctx context.Context, e yekbar.AuditEntry) error {
 	return s.right.Record(ctx, e)
 }
 
-func (s operating) Replay(ctx context.Context, consumer, messageID string, payload []byte, by yekbar.Actor) error {
+func (s operating) Replay(ctx context.Context, consumer, messageID string, version yekbar.Version, payload []byte, by yekbar.Actor) error {
 	if s.replay != nil {
-		return s.replay(ctx, consumer, messageID, payload, by)
+		return s.replay(ctx, consumer, messageID, version, payload, by)
 	}
-	return s.right.Replay(ctx, consumer, messageID, payload, by)
+	return s.right.Replay(ctx, consumer, messageID, version, payload, by)
 }
 
-func (s operating) Discard(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
+func (s operating) Discard(ctx context.Context, consumer, messageID string, version yekbar.Version, by yekbar.Actor) error {
 	if s.discard != nil {
-		return s.discard(ctx, consumer, messageID, by)
+		return s.discard(ctx, consumer, messageID, version, by)
 	}
-	return s.right.Discard(ctx, consumer, messageID, by)
+	return s.right.Discard(ctx, consumer, messageID, version, by)
 }
 
-func (s operating) MakeDue(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
+func (s operating) MakeDue(ctx context.Context, consumer, messageID string, version yekbar.Version, by yekbar.Actor) error {
 	if s.makeDue != nil {
 		return s.makeDue()
 	}
-	return s.right.MakeDue(ctx, consumer, messageID, by)
+	return s.right.MakeDue(ctx, consumer, messageID, version, by)
 }
 
 func (s operating) Forget(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
@@ -144,14 +145,14 @@ const (
 var operatorTwins = []twin{
 	{"deletes a message instead of replaying it", []string{replayed, "a dead message that is sent again and replayed is applied once"},
 		operates(func(r *right, s *operating) {
-			s.replay = func(ctx context.Context, consumer, messageID string, _ []byte, by yekbar.Actor) error {
+			s.replay = func(ctx context.Context, consumer, messageID string, _ yekbar.Version, _ []byte, by yekbar.Actor) error {
 				return r.Forget(ctx, consumer, messageID, by)
 			}
 		})},
 	{"replays messages that are not dead", []string{replayed},
 		operates(func(r *right, s *operating) {
-			s.replay = func(ctx context.Context, consumer, messageID string, payload []byte, by yekbar.Actor) error {
-				err := r.Replay(ctx, consumer, messageID, payload, by)
+			s.replay = func(ctx context.Context, consumer, messageID string, version yekbar.Version, payload []byte, by yekbar.Actor) error {
+				err := r.Replay(ctx, consumer, messageID, version, payload, by)
 				if errors.Is(err, yekbar.ErrNotHeld) {
 					return nil
 				}
@@ -160,17 +161,17 @@ var operatorTwins = []twin{
 		})},
 	{"replays the old payload instead of the new one", []string{corrected},
 		operates(func(r *right, s *operating) {
-			s.replay = func(ctx context.Context, consumer, messageID string, _ []byte, by yekbar.Actor) error {
-				return r.Replay(ctx, consumer, messageID, nil, by)
+			s.replay = func(ctx context.Context, consumer, messageID string, version yekbar.Version, _ []byte, by yekbar.Actor) error {
+				return r.Replay(ctx, consumer, messageID, version, nil, by)
 			}
 		})},
 	{"treats an empty new payload as none", []string{corrected},
 		operates(func(r *right, s *operating) {
-			s.replay = func(ctx context.Context, consumer, messageID string, payload []byte, by yekbar.Actor) error {
+			s.replay = func(ctx context.Context, consumer, messageID string, version yekbar.Version, payload []byte, by yekbar.Actor) error {
 				if len(payload) == 0 {
 					payload = nil
 				}
-				return r.Replay(ctx, consumer, messageID, payload, by)
+				return r.Replay(ctx, consumer, messageID, version, payload, by)
 			}
 		})},
 	{"does not log the payload that was replaced", []string{corrected},
@@ -181,13 +182,13 @@ var operatorTwins = []twin{
 		operates(func(_ *right, s *operating) { s.makeDue = func() error { return nil } })},
 	{"deletes the claim of a discarded message", []string{discarded},
 		operates(func(r *right, s *operating) {
-			s.discard = func(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
+			s.discard = func(ctx context.Context, consumer, messageID string, _ yekbar.Version, by yekbar.Actor) error {
 				return r.Forget(ctx, consumer, messageID, by)
 			}
 		})},
 	{"does nothing in Discard", []string{discarded, "of Discard and an attempt at the same time, exactly one succeeds"},
 		operates(func(_ *right, s *operating) {
-			s.discard = func(context.Context, string, string, yekbar.Actor) error { return nil }
+			s.discard = func(context.Context, string, string, yekbar.Version, yekbar.Actor) error { return nil }
 		})},
 	{"keeps the result of a claim that it forgets", []string{"Forget deletes a claim, so that the message is applied again", pruned},
 		func(r *right, _ *instance) yekbar.Store[tx] {
@@ -215,8 +216,8 @@ var operatorTwins = []twin{
 		operates(func(_ *right, s *operating) { s.forget = func() error { return nil } })},
 	{"discards without waiting for an attempt in flight", []string{"an operator's change waits for an attempt in flight"},
 		operates(func(r *right, s *operating) {
-			s.discard = func(_ context.Context, consumer, messageID string, by yekbar.Actor) error {
-				if err := r.Discard(canceled(), consumer, messageID, by); !errors.Is(err, context.Canceled) {
+			s.discard = func(_ context.Context, consumer, messageID string, version yekbar.Version, by yekbar.Actor) error {
+				if err := r.Discard(canceled(), consumer, messageID, version, by); !errors.Is(err, context.Canceled) {
 					return err
 				}
 				return nil
@@ -261,8 +262,8 @@ var operatorTwins = []twin{
 		})},
 	{"logs refused actions", []string{"a refused action is not in the audit log"},
 		operates(func(r *right, s *operating) {
-			s.replay = func(ctx context.Context, consumer, messageID string, payload []byte, by yekbar.Actor) error {
-				err := r.Replay(ctx, consumer, messageID, payload, by)
+			s.replay = func(ctx context.Context, consumer, messageID string, version yekbar.Version, payload []byte, by yekbar.Actor) error {
+				err := r.Replay(ctx, consumer, messageID, version, payload, by)
 				if err != nil {
 					err = errors.Join(err, r.SetPaused(ctx, consumer, false, by))
 				}
@@ -274,11 +275,11 @@ var operatorTwins = []twin{
 // pruning is the right store with another Watermark or another Prune.
 type pruning struct {
 	*right
-	window func(w yekbar.Window, retention time.Duration) yekbar.Window
+	window func(w storage.Window, retention time.Duration) storage.Window
 	prune  func(ctx context.Context, consumer string, limit int) (int, bool, error)
 }
 
-func (s pruning) Watermark(ctx context.Context, consumer string, retention time.Duration) (yekbar.Window, error) {
+func (s pruning) Watermark(ctx context.Context, consumer string, retention time.Duration) (storage.Window, error) {
 	w, err := s.right.Watermark(ctx, consumer, retention)
 	if err == nil && s.window != nil {
 		w = s.window(w, retention)
@@ -309,14 +310,14 @@ func prunesAs(wrong func(r *right, ctx context.Context, consumer string, limit i
 var retentionTwins = []twin{
 	{"has a watermark before the retention has passed", []string{watermark},
 		func(r *right, _ *instance) yekbar.Store[tx] {
-			return pruning{right: r, window: func(w yekbar.Window, retention time.Duration) yekbar.Window {
+			return pruning{right: r, window: func(w storage.Window, retention time.Duration) storage.Window {
 				w.Watermark = w.Now.Add(-retention)
 				return w
 			}}
 		}},
 	{"moves the watermark at once by the time that a consumer was down", []string{watermark},
 		func(r *right, _ *instance) yekbar.Store[tx] {
-			return pruning{right: r, window: func(w yekbar.Window, retention time.Duration) yekbar.Window {
+			return pruning{right: r, window: func(w storage.Window, retention time.Duration) storage.Window {
 				if to := w.Now.Add(-retention); !w.Watermark.IsZero() && retention > 0 && to.After(w.Watermark) {
 					w.Watermark = to
 				}
@@ -325,7 +326,7 @@ var retentionTwins = []twin{
 		}},
 	{"prunes at once after the watermark was published", []string{pruned},
 		prunesAs(func(r *right, ctx context.Context, consumer string, limit int) (int, bool, error) {
-			r.mem.Load().Later(time.Minute)
+			r.Store.Later(time.Minute)
 			return r.Prune(ctx, consumer, limit)
 		})},
 	{"prunes held messages", []string{pruned},
@@ -357,16 +358,16 @@ var retentionTwins = []twin{
 // registering is the right store with another Register.
 type registering struct {
 	*right
-	register func(ctx context.Context, reg yekbar.Registration) error
+	register func(ctx context.Context, reg storage.Registration) error
 }
 
-func (s registering) Register(ctx context.Context, reg yekbar.Registration) error {
+func (s registering) Register(ctx context.Context, reg storage.Registration) error {
 	return s.register(ctx, reg)
 }
 
-func registers(wrong func(r *right, ctx context.Context, reg yekbar.Registration) error) func(*right, *instance) yekbar.Store[tx] {
+func registers(wrong func(r *right, ctx context.Context, reg storage.Registration) error) func(*right, *instance) yekbar.Store[tx] {
 	return func(r *right, _ *instance) yekbar.Store[tx] {
-		return registering{r, func(ctx context.Context, reg yekbar.Registration) error { return wrong(r, ctx, reg) }}
+		return registering{r, func(ctx context.Context, reg storage.Registration) error { return wrong(r, ctx, reg) }}
 	}
 }
 
@@ -385,23 +386,23 @@ const renamed = "a renamed consumer keeps its claims, held messages and position
 
 var registryTwins = []twin{
 	{"accepts a changed subscription", []string{"a changed subscription is refused until it is confirmed"},
-		registers(func(r *right, ctx context.Context, reg yekbar.Registration) error {
+		registers(func(r *right, ctx context.Context, reg storage.Registration) error {
 			reg.Subscription = ""
 			return r.Register(ctx, reg)
 		})},
 	{"leaves everything with a renamed consumer's former name", []string{renamed, "a consumer's former name is refused", "if both names of a renamed consumer have a claim, the applied one stays",
 		"a rename pauses the former name, moves late rows, and can be reversed", "of an effect under both names, the one whose call has begun stays", "a consumer's settings are changed in turn, and follow a rename"},
-		registers(func(r *right, ctx context.Context, reg yekbar.Registration) error {
+		registers(func(r *right, ctx context.Context, reg storage.Registration) error {
 			reg.FormerNames = nil
 			return r.Register(ctx, reg)
 		})},
 	{"moves the claims of a former name at once", []string{"a rename with PauseFirst moves nothing yet", "a rename with PauseFirst misses no open claim"},
-		registers(func(r *right, ctx context.Context, reg yekbar.Registration) error {
+		registers(func(r *right, ctx context.Context, reg storage.Registration) error {
 			reg.PauseFirst = false
 			return r.Register(ctx, reg)
 		})},
 	{"compares no fingerprints in a rename", []string{"a held message that conflicts with the other name's claim becomes a dead conflict"},
-		registers(func(r *right, ctx context.Context, reg yekbar.Registration) error {
+		registers(func(r *right, ctx context.Context, reg storage.Registration) error {
 			if err := r.Register(ctx, reg); err != nil {
 				return err
 			}
@@ -421,18 +422,18 @@ var registryTwins = []twin{
 
 var scheduleTwins = []twin{
 	{"replaces a dead message when it is held again", []string{"a dead message that is delivered again stays dead"},
-		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage) (bool, error) {
+		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage, version yekbar.Version) (bool, error) {
 			if c, err := r.Claim(ctx, h.Consumer, h.MessageID); err == nil && c.State == yekbar.StateDead {
 				if err := r.Forget(ctx, h.Consumer, h.MessageID, yekbar.Actor{Name: "twin", Reason: "wrong"}); err != nil {
 					return false, err
 				}
 			}
-			return r.Hold(ctx, &h)
+			return r.Hold(ctx, &h, version)
 		})},
 	{"holds a message that another worker has applied", []string{"a message that another worker has applied can't become dead", "a dead message that is sent again and replayed is applied once"},
-		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage) (bool, error) {
+		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage, version yekbar.Version) (bool, error) {
 			h.Reason = yekbar.ReasonBoundary
-			return r.Hold(ctx, &h)
+			return r.Hold(ctx, &h, version)
 		})},
 	{"applies a parked message without looking at its claim", []string{"of a parked copy and the broker's copy at the same time, one is applied", "Claim.FromParked applies a parked message once"},
 		attempts(func(r *right, ctx context.Context, cs []yekbar.Claim, fn body) ([]yekbar.Claimed, error) {

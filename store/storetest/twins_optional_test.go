@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -44,7 +45,7 @@ func (s hasty) Claim(ctx context.Context, c yekbar.Claim) (yekbar.Claimed, error
 }
 
 // forgetful is a session whose Undoable undoes nothing, but says that it did.
-type forgetful struct{ yekbar.UndoSession }
+type forgetful struct{ storage.UndoSession }
 
 func (s forgetful) Undoable(_ context.Context, _ yekbar.Claim, fn func() error) (undone bool, err error) {
 	err = fn()
@@ -59,14 +60,14 @@ var sessionTwins = []twin{
 				if err != nil {
 					return nil, err
 				}
-				return forgetful{s.(yekbar.UndoSession)}, nil
+				return forgetful{s.(storage.UndoSession)}, nil
 			}}
 		}},
 	{"claims outside of the caller's transaction", []string{"Bind works with the store's own transaction", "Bind works with a caller's own transaction", "a claim in a caller's own transaction makes other deliveries wait"},
 		func(r *right, _ *instance) yekbar.Store[tx] {
 			return binding{r, func(tx) (yekbar.Session, error) { return elsewhere{r}, nil }}
 		}},
-	{"binds only transactions that it has begun", []string{"Bind works with a caller's own transaction", "a store behind MapTx keeps its features"},
+	{"binds only transactions that it has begun", []string{"Bind works with a caller's own transaction", "a store behind MapTx keeps its whole contract"},
 		func(r *right, _ *instance) yekbar.Store[tx] {
 			return binding{r, func(t tx) (yekbar.Session, error) {
 				if err := t.Savepoint("probe"); err != nil || t.Commit(canceled()) == nil || !errors.Is(t.Put("", nil), yekbar.ErrBoundary) {
@@ -93,68 +94,70 @@ func canceled() context.Context {
 // holding is the right store with another Hold.
 type holding struct {
 	*right
-	hold func(ctx context.Context, h *yekbar.HeldMessage) (bool, error)
+	hold func(ctx context.Context, h *yekbar.HeldMessage, version yekbar.Version) (bool, error)
 }
 
-func (s holding) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
-	return s.hold(ctx, h)
+func (s holding) Hold(ctx context.Context, h *yekbar.HeldMessage, version yekbar.Version) (bool, error) {
+	return s.hold(ctx, h, version)
 }
 
-func holds(wrong func(r *right, ctx context.Context, h yekbar.HeldMessage) (bool, error)) func(*right, *instance) yekbar.Store[tx] {
+func holds(wrong func(r *right, ctx context.Context, h yekbar.HeldMessage, version yekbar.Version) (bool, error)) func(*right, *instance) yekbar.Store[tx] {
 	return func(r *right, _ *instance) yekbar.Store[tx] {
-		return holding{r, func(ctx context.Context, h *yekbar.HeldMessage) (bool, error) { return wrong(r, ctx, *h) }}
+		return holding{r, func(ctx context.Context, h *yekbar.HeldMessage, version yekbar.Version) (bool, error) {
+			return wrong(r, ctx, *h, version)
+		}}
 	}
 }
 
 var holdTwins = []twin{
 	{"stores no held messages", []string{"Hold stores a message that has no claim", "Hold replaces a parked message, but a dead one stays dead", "Hold stores any content"},
-		holds(func(*right, context.Context, yekbar.HeldMessage) (bool, error) { return true, nil })},
+		holds(func(*right, context.Context, yekbar.HeldMessage, yekbar.Version) (bool, error) { return true, nil })},
 	{"marks a held message as applied", []string{"Hold stores a message that has no claim"},
-		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage) (bool, error) {
+		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage, version yekbar.Version) (bool, error) {
 			h.State = yekbar.StateApplied
-			return r.Hold(ctx, &h)
+			return r.Hold(ctx, &h, version)
 		})},
 	{"holds an applied message", []string{"Hold refuses an applied message, unless its transaction boundary broke", "Hold waits for an attempt in flight"},
-		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage) (bool, error) {
+		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage, version yekbar.Version) (bool, error) {
 			h.Reason = yekbar.ReasonBoundary
-			return r.Hold(ctx, &h)
+			return r.Hold(ctx, &h, version)
 		})},
 	{"keeps a message applied whose transaction boundary broke", []string{"Hold refuses an applied message, unless its transaction boundary broke"},
-		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage) (bool, error) {
+		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage, version yekbar.Version) (bool, error) {
 			h.Reason = yekbar.ReasonPermanent
-			return r.Hold(ctx, &h)
+			return r.Hold(ctx, &h, version)
 		})},
 	{"replaces a dead message by a parked one", []string{"simultaneous calls of Hold store one message, dead if any call says so", "Hold replaces a parked message, but a dead one stays dead"},
-		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage) (bool, error) {
-			ok, err := r.Hold(ctx, &h)
+		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage, version yekbar.Version) (bool, error) {
+			ok, err := r.Hold(ctx, &h, version)
 			if c, cerr := r.Claim(ctx, h.Consumer, h.MessageID); cerr == nil && c.State == yekbar.StateDead {
-				err = errors.Join(err, r.Replay(ctx, h.Consumer, h.MessageID, nil, yekbar.Actor{Name: "twin", Reason: "wrong"}))
+				err = errors.Join(err, r.Replay(ctx, h.Consumer, h.MessageID, storage.AnyVersion, nil, yekbar.Actor{Name: "twin", Reason: "wrong"}))
 			}
 			return ok, err
 		})},
 	{"never replaces a parked message", []string{"Hold replaces a parked message, but a dead one stays dead"},
 		func(r *right, _ *instance) yekbar.Store[tx] {
 			var first atomic.Bool
-			return holding{r, func(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
+			return holding{r, func(ctx context.Context, h *yekbar.HeldMessage, version yekbar.Version) (bool, error) {
 				if first.CompareAndSwap(false, true) {
-					return r.Hold(ctx, h)
+					return r.Hold(ctx, h, version)
 				}
 				return true, nil
 			}}
 		}},
 	{"stores messages as text", []string{"Hold stores any content"},
-		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage) (bool, error) {
+		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage, version yekbar.Version) (bool, error) {
 			if strings.Contains(strings.Join(h.Errors, ""), "\x00") {
 				return false, errors.New("invalid byte sequence")
 			}
-			return r.Hold(ctx, &h)
+			return r.Hold(ctx, &h, version)
 		})},
 	{"holds a message without waiting for an attempt in flight", []string{"Hold waits for an attempt in flight", "of Hold and Attempt at the same time, exactly one succeeds"},
 		func(r *right, _ *instance) yekbar.Store[tx] {
 			var attempted sync.Map
 			return struct {
 				altered
-				yekbar.HoldingStore
+				storage.Backend
 			}{
 				altered{r, func(ctx context.Context, cs []yekbar.Claim, fn body) ([]yekbar.Claimed, error) {
 					got, err := r.Attempt(ctx, cs, fn)
@@ -163,7 +166,7 @@ var holdTwins = []twin{
 					}
 					return got, err
 				}},
-				holding{r, func(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
+				holding{r, func(ctx context.Context, h *yekbar.HeldMessage, _ yekbar.Version) (bool, error) {
 					_, applied := attempted.Load(h.MessageID)
 					return !applied, nil
 				}},
@@ -181,10 +184,6 @@ var holdTwins = []twin{
 			}
 			return got, r.apart(ctx, cs, fn)
 		})},
-	{"implements Hold without declaring it", []string{"without Features.Holding there is no HoldingStore"},
-		func(r *right, _ *instance) yekbar.Store[tx] {
-			return declaring{r, func(f *yekbar.Features) { f.Holding = false }}
-		}},
 }
 
 // stating is the right store with another AttemptStatements.
@@ -222,7 +221,7 @@ var statementTwins = []twin{
 			if err != nil || got[0].Fresh {
 				return got, err
 			}
-			t, err := r.mem.Load().Begin(ctx)
+			t, err := r.Store.Begin(ctx)
 			if err != nil {
 				return nil, err
 			}
@@ -245,10 +244,6 @@ var statementTwins = []twin{
 			}
 			return got, err
 		})},
-	{"executes statements without declaring them", []string{"without Features.Statements there is no StatementStore"},
-		func(r *right, _ *instance) yekbar.Store[tx] {
-			return declaring{r, func(f *yekbar.Features) { f.Statements = false }}
-		}},
 }
 
 // migrating is the right store with another MigrateTo.
@@ -278,7 +273,7 @@ var schemaTwins = []twin{
 		}},
 	{"works without its tables", []string{"missing tables do not count as a failed attempt"},
 		attempts(func(r *right, ctx context.Context, cs []yekbar.Claim, fn body) ([]yekbar.Claimed, error) {
-			return r.mem.Load().Attempt(ctx, cs, fn)
+			return r.Store.Attempt(ctx, cs, fn)
 		})},
 	{"counts missing tables as a failed attempt", []string{"missing tables do not count as a failed attempt"},
 		failures(func(_ []yekbar.Claim, err error) ([]yekbar.Claimed, error) { return nil, errors.New(err.Error()) })},

@@ -8,14 +8,6 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
-func (r *right) ParkAll(ctx context.Context, messages []*yekbar.HeldMessage, wait time.Duration) ([]yekbar.Claimed, error) {
-	return r.mem.Load().ParkAll(ctx, messages, wait)
-}
-
-func (r *right) EndStandIn(ctx context.Context, standInID string, own yekbar.Claim, conflict func(yekbar.Claimed) error) error {
-	return r.mem.Load().EndStandIn(ctx, standInID, own, conflict)
-}
-
 // A wrongParking is the right store with another ParkAll.
 type wrongParking struct {
 	*right

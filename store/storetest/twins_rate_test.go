@@ -6,20 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/storage"
 )
-
-func (r *right) ReadRate(ctx context.Context, consumer string) (storage.EffectRate, error) {
-	return r.mem.Load().ReadRate(ctx, consumer)
-}
-
-func (r *right) TakeTurn(ctx context.Context, consumer string, interval, within time.Duration) (time.Duration, bool, error) {
-	return r.mem.Load().TakeTurn(ctx, consumer, interval, within)
-}
-
-func (r *right) PauseCalls(ctx context.Context, consumer string, d time.Duration) error {
-	return r.mem.Load().PauseCalls(ctx, consumer, d)
-}
 
 type (
 	sharesTurns struct{ *right }

@@ -5,16 +5,12 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
-
-func (r *right) RenewLease(ctx context.Context, l abilities.Lease, d time.Duration) (time.Time, error) {
-	return r.mem.Load().RenewLease(ctx, l, d)
-}
 
 type renewsNoStart struct{ *right }
 
-func (s renewsNoStart) RenewLease(ctx context.Context, l abilities.Lease, d time.Duration) (time.Time, error) {
+func (s renewsNoStart) RenewLease(ctx context.Context, l storage.Lease, d time.Duration) (time.Time, error) {
 	l.Started = false
 	return s.right.RenewLease(ctx, l, d)
 }

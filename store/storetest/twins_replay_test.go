@@ -11,22 +11,6 @@ import (
 	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-func (r *right) ReplayMany(ctx context.Context, b storage.BulkReplay, by yekbar.Actor) ([]string, error) {
-	return r.mem.Load().ReplayMany(ctx, b, by)
-}
-
-func (r *right) Untried(ctx context.Context, batch string) ([]string, error) {
-	return r.mem.Load().Untried(ctx, batch)
-}
-
-func (r *right) StopReplay(ctx context.Context, batch string, ids []string, by yekbar.Actor) ([]string, error) {
-	return r.mem.Load().StopReplay(ctx, batch, ids, by)
-}
-
-func (r *right) Replays(ctx context.Context, f storage.ReplayFilter) ([]storage.ReplayProgress, error) {
-	return r.mem.Load().Replays(ctx, f)
-}
-
 // replaying is the right store with changes to its bulk replay. Each field may be nil.
 type replaying struct {
 	*right
@@ -47,7 +31,7 @@ func (s replaying) StopReplay(ctx context.Context, batch string, ids []string, b
 	for h, err := range s.Held(ctx, yekbar.HeldFilter{State: yekbar.StateParked}) {
 		if err == nil && s.alsoStop != nil && slices.Contains(ids, h.MessageID) && s.alsoStop(h) {
 			h.State, stopped = yekbar.StateDead, append(stopped, h.MessageID)
-			_, err = s.Hold(ctx, h)
+			_, err = s.Hold(ctx, h, storage.AnyVersion)
 		}
 		if err != nil {
 			return nil, err
@@ -75,8 +59,8 @@ var replayTwins = []twin{
 		}},
 	{"takes a second death for the first", []string{"replays: a second death has another time and version"},
 		func(r *right, _ *instance) yekbar.Store[tx] {
-			return operating{right: r, discard: func(ctx context.Context, consumer, id string, by yekbar.Actor) error {
-				return r.Discard(anyVersion(ctx), consumer, id, by)
+			return operating{right: r, discard: func(ctx context.Context, consumer, id string, _ yekbar.Version, by yekbar.Actor) error {
+				return r.Discard(ctx, consumer, id, storage.AnyVersion, by)
 			}}
 		}},
 	{"replays whatever is dead now", []string{"replays: only messages that are dead as they were read are replayed"},
@@ -84,7 +68,7 @@ var replayTwins = []twin{
 			return replaying{right: r, replay: func(ctx context.Context, b *storage.BulkReplay) {
 				for h, err := range r.Held(ctx, yekbar.HeldFilter{}) {
 					if err == nil && b.Messages[h.MessageID] != "" {
-						b.Messages[h.MessageID] = h.HoldVersion()
+						b.Messages[h.MessageID] = storage.HoldVersion(h)
 					}
 				}
 			}}

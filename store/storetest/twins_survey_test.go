@@ -7,18 +7,17 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
-// surveying is the right store with a Surveyor that makes one mistake.
+// surveying is the right store with one mistake in its reads for overviews and lists.
 type surveying struct {
 	*right
-	storage.Surveyor
 	mistake string
 }
 
 func surveyTwin(mistake, caught string) twin {
-	return twin{mistake, []string{caught}, func(r *right, _ *instance) yekbar.Store[tx] { return surveying{r, r.mem.Load(), mistake} }}
+	return twin{mistake, []string{caught}, func(r *right, _ *instance) yekbar.Store[tx] { return surveying{r, mistake} }}
 }
 
 var surveyTwins = []twin{
@@ -40,13 +39,13 @@ func (s surveying) Tally(ctx context.Context, f yekbar.HeldFilter, sample int) (
 	if s.mistake == "counts only the sample" {
 		f.Limit = min(f.Limit, sample)
 	}
-	return s.Surveyor.Tally(ctx, f, sample)
+	return s.right.Tally(ctx, f, sample)
 }
 
 func (s surveying) Heads(ctx context.Context, f storage.HeadFilter) iter.Seq2[*storage.Head, error] {
 	f.Called = f.Called && s.mistake != "takes each effect for called"
 	return func(yield func(*storage.Head, error) bool) {
-		for h, err := range s.Surveyor.Heads(ctx, f) {
+		for h, err := range s.right.Heads(ctx, f) {
 			switch {
 			case err != nil:
 			case s.mistake == "lists payloads":
@@ -62,25 +61,25 @@ func (s surveying) Heads(ctx context.Context, f storage.HeadFilter) iter.Seq2[*s
 }
 
 func (s surveying) Discarded(ctx context.Context, consumer string, limit int) ([]*storage.Head, error) {
-	hs, err := s.Surveyor.Discarded(ctx, consumer, limit)
+	hs, err := s.right.Discarded(ctx, consumer, limit)
 	if s.mistake == "lists restored messages as discarded" && len(hs) < limit {
 		hs = slices.Insert(hs, 2, &storage.Head{HeldMessage: yekbar.HeldMessage{MessageID: "restored"}})
 	}
 	return hs, err
 }
 
-func (s surveying) OutboxQueue() outbox.Queue {
-	q := s.mem.Load().OutboxQueue()
-	return surveyingQueue{q.(fullQueue), q.(outbox.SurveyQueue), s.mistake}
+func (s surveying) OutboxQueue() outboxtable.Queue {
+	q := s.Store.OutboxQueue()
+	return surveyingQueue{q, q, s.mistake}
 }
 
 type surveyingQueue struct {
-	fullQueue
-	survey  outbox.SurveyQueue
+	outboxtable.Queue
+	survey  outboxtable.Queue
 	mistake string
 }
 
-func (q surveyingQueue) StatsUpTo(ctx context.Context, limit int) (outbox.Stats, error) {
+func (q surveyingQueue) StatsUpTo(ctx context.Context, limit int) (outboxtable.Stats, error) {
 	if q.mistake == "counts the whole outbox" {
 		return q.Stats(ctx)
 	}
@@ -91,7 +90,7 @@ func (q surveyingQueue) StatsUpTo(ctx context.Context, limit int) (outbox.Stats,
 	return s, err
 }
 
-func (q surveyingQueue) Heads(ctx context.Context, f outbox.Filter) iter.Seq2[*outbox.Row, error] {
+func (q surveyingQueue) Heads(ctx context.Context, f outboxtable.Filter) iter.Seq2[*outboxtable.Row, error] {
 	if q.mistake == "lists the outbox's payloads" {
 		return q.Rows(ctx, f)
 	}

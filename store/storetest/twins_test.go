@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/storetest"
 )
 
@@ -25,7 +26,7 @@ type twin struct {
 // that are named with it, and each check needs a wrong store that fails it.
 func TestTwins(t *testing.T) {
 	twins := slices.Concat(claimTwins, entityTwins, attemptTwins, boundaryTwins, sessionTwins, holdTwins, parkAllTwins, versionTwins, dueTwins, heldTwins, countTwins, clearTwins,
-		operatorTwins, byHandTwins, replayTwins, bulkTwins, eraseTwins, surveyTwins, retentionTwins, registryTwins, minuteTwins, rateTwins, renewalTwins, destinationTwins, failureCountTwins, scheduleTwins, statementTwins, schemaTwins, outboxTwins, outboxQueueTwins, effectTwins, alarmTwins, trailTwins)
+		operatorTwins, publicTwins, byHandTwins, replayTwins, bulkTwins, eraseTwins, surveyTwins, retentionTwins, registryTwins, minuteTwins, rateTwins, renewalTwins, destinationTwins, failureCountTwins, scheduleTwins, statementTwins, schemaTwins, outboxTwins, outboxQueueTwins, effectTwins, alarmTwins, trailTwins)
 	proven := map[string]bool{}
 	for _, w := range twins {
 		for _, name := range w.caught {
@@ -35,6 +36,9 @@ func TestTwins(t *testing.T) {
 				v := storetest.Judge(t, fixture(func(testing.TB) *instance {
 					r, i := newRight()
 					i.Store = w.twist(r, i)
+					if _, ok := i.Store.(storage.Backend); !ok {
+						t.Errorf("the wrong store, a %T, is no storage.Backend; want only its one mistake", i.Store)
+					}
 					return i
 				}), name, 3*time.Second) // some wrong stores hang
 				if !v.Failed {
@@ -113,7 +117,7 @@ func ids(change func(string) string) func(*right, *instance) yekbar.Store[tx] {
 // the handler's error and ends the transaction.
 func byHand(end func(ctx context.Context, t tx, fnErr error) error) func(*right, *instance) yekbar.Store[tx] {
 	return attempts(func(r *right, ctx context.Context, cs []yekbar.Claim, fn body) ([]yekbar.Claimed, error) {
-		t, err := r.mem.Load().Begin(ctx)
+		t, err := r.Store.Begin(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -142,7 +146,7 @@ func nothing(context.Context, tx, []int) error { return nil }
 
 // apart calls fn in a transaction that does not have the claims.
 func (r *right) apart(ctx context.Context, cs []yekbar.Claim, fn body) error {
-	t, err := r.mem.Load().Begin(ctx)
+	t, err := r.Store.Begin(ctx)
 	if err != nil {
 		return err
 	}

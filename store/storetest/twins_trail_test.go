@@ -7,11 +7,9 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/trail"
-	"github.com/yekbar-go/yekbar/store/memstore"
 )
-
-func (r *right) Trail() trail.Reader { return r.mem.Load().Trail() }
 
 // trailing is the right store with another Reader.
 type trailing struct {
@@ -46,7 +44,6 @@ func (p prunesAtOnce) PruneLinks(ctx context.Context, _ int) (int, error) {
 // anyConsumer finds a claim under every consumer's name.
 type anyConsumer struct {
 	trail.Reader
-	trail.BatchReader
 }
 
 func (a anyConsumer) ClaimsOnBeat(ctx context.Context, keys []trail.ClaimKey) (map[trail.ClaimKey]trail.Claim, error) {
@@ -69,7 +66,7 @@ func trails(wrong func(trail.Reader) trail.Reader) func(*right, *instance) yekba
 }
 
 // apartFromMessages writes messages and links in a transaction of their own.
-type apartFromMessages struct{ *memstore.Store }
+type apartFromMessages struct{ *memtest.Store }
 
 func (a apartFromMessages) Attempt(ctx context.Context, cs []yekbar.Claim, fn body) ([]yekbar.Claimed, error) {
 	return a.Store.Attempt(ctx, cs, func(ctx context.Context, _ tx, fresh []int) (err error) {
@@ -87,7 +84,7 @@ func (a apartFromMessages) Attempt(ctx context.Context, cs []yekbar.Claim, fn bo
 var trailTwins = []twin{
 	{"keeps the links of a transaction that was rolled back", []string{"links: a link is written if, and only if, its message or effect is"},
 		func(r *right, i *instance) yekbar.Store[tx] {
-			i.Linked = apartFromMessages{r.mem.Load()}
+			i.Linked = apartFromMessages{r.Store}
 			return r
 		}},
 	{"deletes all old links at once", []string{"links: old ones are deleted in steps"},
@@ -95,7 +92,7 @@ var trailTwins = []twin{
 	{"sorts keys without regard to spaces", []string{"trail: jumping through the claims finds what a full search finds"},
 		trails(func(r trail.Reader) trail.Reader { return collates{r} })},
 	{"mixes up the claims of consumers", []string{"trail: claims that are read together go to those who asked for them"},
-		trails(func(r trail.Reader) trail.Reader { return anyConsumer{r, r.(trail.BatchReader)} })},
+		trails(func(r trail.Reader) trail.Reader { return anyConsumer{r} })},
 	{"hides conflicts", []string{"trail: records and history tell what became of a message"},
 		trails(func(r trail.Reader) trail.Reader { return noStrays{r} })},
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // taking is the right store with another TakeDue.
@@ -111,24 +112,24 @@ var dueTwins = []twin{
 			return hs, err
 		})},
 	{"forgets that a message's order must be kept", []string{inOrder, keys, whole},
-		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage) (bool, error) {
+		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage, version yekbar.Version) (bool, error) {
 			h.Ordered = false
-			return r.Hold(ctx, &h)
+			return r.Hold(ctx, &h, version)
 		})},
 	{"shortens ordering keys and ignores their case", []string{keys},
-		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage) (bool, error) {
+		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage, version yekbar.Version) (bool, error) {
 			k := h.Message.OrderingKey
 			h.Message.OrderingKey = strings.ToLower(strings.TrimSpace(k[:min(len(k), 255)]))
-			return r.Hold(ctx, &h)
+			return r.Hold(ctx, &h, version)
 		})},
 	{"moves a message that is parked again behind the others", []string{inOrder, pages},
-		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage) (bool, error) {
+		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage, version yekbar.Version) (bool, error) {
 			if c, err := r.Claim(ctx, h.Consumer, h.MessageID); err == nil && c.State == yekbar.StateParked {
 				if err := r.Forget(ctx, h.Consumer, h.MessageID, yekbar.Actor{Name: "twin", Reason: "wrong"}); err != nil {
 					return false, err
 				}
 			}
-			return r.Hold(ctx, &h)
+			return r.Hold(ctx, &h, version)
 		})},
 }
 
@@ -190,12 +191,12 @@ func (s silent) Held(ctx context.Context, f yekbar.HeldFilter) iter.Seq2[*yekbar
 // right count.
 type counting struct {
 	*right
-	fail  func(got yekbar.Attempts) yekbar.Attempts
-	start func(got yekbar.Attempts) yekbar.Attempts
+	fail  func(got storage.Attempts) storage.Attempts
+	start func(got storage.Attempts) storage.Attempts
 	clear func() error
 }
 
-func (s counting) AddFailure(ctx context.Context, consumer, messageID, failure string) (yekbar.Attempts, error) {
+func (s counting) AddFailure(ctx context.Context, consumer, messageID, failure string) (storage.Attempts, error) {
 	got, err := s.right.AddFailure(ctx, consumer, messageID, failure)
 	if err == nil && s.fail != nil {
 		got = s.fail(got)
@@ -203,7 +204,7 @@ func (s counting) AddFailure(ctx context.Context, consumer, messageID, failure s
 	return got, err
 }
 
-func (s counting) Start(ctx context.Context, consumer, messageID string, within time.Duration) (yekbar.Attempts, error) {
+func (s counting) Start(ctx context.Context, consumer, messageID string, within time.Duration) (storage.Attempts, error) {
 	got, err := s.right.Start(ctx, consumer, messageID, within)
 	if err == nil && s.start != nil {
 		got = s.start(got)
@@ -227,7 +228,7 @@ const (
 var countTwins = []twin{
 	{"counts each failure as the first one", []string{counted, atOnce},
 		func(r *right, _ *instance) yekbar.Store[tx] {
-			return counting{right: r, fail: func(got yekbar.Attempts) yekbar.Attempts { got.Failed = 1; return got }}
+			return counting{right: r, fail: func(got storage.Attempts) storage.Attempts { got.Failed = 1; return got }}
 		}},
 	{"never clears attempts", []string{counted, crashes},
 		func(r *right, _ *instance) yekbar.Store[tx] {
@@ -235,7 +236,7 @@ var countTwins = []twin{
 		}},
 	{"counts an attempt that runs in another worker as a crash", []string{crashes, atOnce},
 		func(r *right, _ *instance) yekbar.Store[tx] {
-			return counting{right: r, start: func(got yekbar.Attempts) yekbar.Attempts {
+			return counting{right: r, start: func(got storage.Attempts) storage.Attempts {
 				if got.Running {
 					got.Running = false
 					got.Crashed++
@@ -245,20 +246,14 @@ var countTwins = []twin{
 		}},
 	{"counts no crashes", []string{crashes, atOnce},
 		func(r *right, _ *instance) yekbar.Store[tx] {
-			return counting{right: r, start: func(got yekbar.Attempts) yekbar.Attempts { got.Crashed = 0; return got }}
+			return counting{right: r, start: func(got storage.Attempts) storage.Attempts { got.Crashed = 0; return got }}
 		}},
 	{"keeps the counted attempts of a held message", []string{"Hold deletes the message's counted attempts"},
-		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage) (bool, error) {
-			ok, err := r.Hold(ctx, &h)
+		holds(func(r *right, ctx context.Context, h yekbar.HeldMessage, version yekbar.Version) (bool, error) {
+			ok, err := r.Hold(ctx, &h, version)
 			if err == nil {
 				_, err = r.AddFailure(ctx, h.Consumer, h.MessageID, "one")
 			}
 			return ok, err
 		})},
-	{"declares features that it does not have", []string{"the store has exactly the features that it declares"},
-		func(r *right, _ *instance) yekbar.Store[tx] { return struct{ yekbar.Store[tx] }{r} }},
-	{"has features that it does not declare", []string{"the store has exactly the features that it declares"},
-		func(r *right, _ *instance) yekbar.Store[tx] {
-			return declaring{r, func(f *yekbar.Features) { f.Positions, f.Registry = false, false }}
-		}},
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/service/alarms"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -116,7 +117,7 @@ func TestOnlyARecoveryEndsAnAlarm(t *testing.T) {
 		},
 		"not a rename of the consumer to a name with settings": func(s *site) string {
 			must.Succeed(s, s.store.ChangeSettings(s.Context(), "inventory", func(*settings.Settings, time.Time) {}))
-			must.Succeed(s, s.store.Register(s.Context(), yekbar.Registration{Consumer: "inventory", FormerNames: []string{"stock"}}))
+			must.Succeed(s, s.store.Register(s.Context(), storage.Registration{Consumer: "inventory", FormerNames: []string{"stock"}}))
 			return "charge"
 		},
 		"not the removal of the consumer": func(s *site) string {
@@ -131,14 +132,14 @@ func TestOnlyARecoveryEndsAnAlarm(t *testing.T) {
 			return "charge"
 		},
 		"not a person who makes a call due, or lets it be repeated": func(s *site) string {
-			must.Succeed(s, s.store.MakeDue(s.Context(), "charge", "4", ada))
+			must.Succeed(s, s.store.MakeDue(s.Context(), "charge", "4", storage.AnyVersion, ada))
 			for h, err := range s.store.Held(s.Context(), yekbar.HeldFilter{Consumer: "charge", MessageID: "5"}) {
 				must.Succeed(s, err)
 				h.State = yekbar.StateDead
 				h.Reason = yekbar.ReasonUnknown
-				must.Get(s.store.Hold(s.Context(), h))
+				must.Get(s.store.Hold(s.Context(), h, storage.AnyVersion))
 			}
-			must.Succeed(s, s.store.RepeatEffect(s.Context(), "charge", "5", "", ada))
+			must.Succeed(s, s.store.RepeatEffect(s.Context(), "charge", "5", storage.AnyVersion, "", ada))
 			return "charge"
 		},
 	} {

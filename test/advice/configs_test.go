@@ -8,9 +8,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/push"
-	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/webhook"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -20,7 +20,7 @@ type validator interface{ Validate() error }
 type effectConfig effect.Config
 
 func (c effectConfig) Validate() error {
-	_, err := effect.New("charge", memstore.New(), new(site).charge, nil, effect.Config(c))
+	_, err := effect.New("charge", memtest.New(), new(site).charge, nil, effect.Config(c))
 	return err
 }
 

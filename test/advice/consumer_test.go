@@ -8,8 +8,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
-	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -227,7 +227,7 @@ func TestAdviceAboutHandlers(t *testing.T) {
 				s.order(many)
 				s.deploy(release{
 					worker: worker.Config{Batch: 10, Concurrency: 1},
-					store:  func(inner *memstore.Store) yekbar.Store[tx] { return statefulStore{inner} },
+					store:  func(inner *memtest.Store) yekbar.Store[tx] { return statefulStore{inner} },
 				})
 			},
 			ways: ways{
@@ -252,7 +252,7 @@ func TestAdviceAboutHandlers(t *testing.T) {
 }
 
 // A statefulStore answers as PostgreSQL's stores do if the handler runs SET LOCAL.
-type statefulStore struct{ *memstore.Store }
+type statefulStore struct{ *memtest.Store }
 
 func (s statefulStore) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(context.Context, tx, []int) error) ([]yekbar.Claimed, error) {
 	wait.For(ctx, time.Millisecond) // meanwhile, the next batch fills
@@ -262,58 +262,13 @@ func (s statefulStore) Attempt(ctx context.Context, claims []yekbar.Claim, fn fu
 	return s.Store.Attempt(ctx, claims, fn)
 }
 
-// A hidingStore hides the abilities of its store on purpose.
-type hidingStore struct{ yekbar.Store[tx] }
-
-func (hidingStore) Unwrap() any { return nil }
-
-type unwrappingStore struct{ yekbar.Store[tx] }
-
-func (u unwrappingStore) Unwrap() any { return u.Store }
-
-func TestAdviceAboutWrappedStores(t *testing.T) {
-	hiding := func(s yekbar.Store[tx]) yekbar.Store[tx] { return hidingStore{s} }
-	unwrap := changing(func(r *release) {
-		r.consumerStore = func(s yekbar.Store[tx]) yekbar.Store[tx] { return unwrappingStore{s} }
-	})
-
+func TestAdviceAboutShards(t *testing.T) {
 	follow(t, []row{
-		{
-			name:  "no Unwrap",
-			says:  "hides the store that it wraps",
-			in:    refusal,
-			cause: deploying(release{consumerStore: func(s yekbar.Store[tx]) yekbar.Store[tx] { return struct{ yekbar.Store[tx] }{s} }}),
-			ways:  ways{"add it": unwrap},
-		},
-		{
-			name: "hidden on purpose, and a rename",
-			says: "Config.FormerNames is set, but the store",
-			in:   refusal,
-			cause: func(s *site) {
-				deploying(release{})(s)
-				s.deploy(release{consumer: "inventory", worker: formerly("stock"), consumerStore: hiding})
-			},
-			ways: ways{"add it": unwrap},
-		},
-		{
-			name:  "hidden on purpose, and ordering keys",
-			says:  "the store can't keep messages that must wait",
-			in:    logs,
-			cause: withKeys(deploying(release{consumerStore: hiding, worker: worker.Config{SingleProcess: true}})),
-			ways:  ways{"use a HoldingStore": unwrap},
-		},
-		{
-			name:  "hidden on purpose, and ByKey",
-			says:  "Order is ByKey, but the store",
-			in:    refusal,
-			cause: withKeys(deploying(release{consumerStore: hiding, worker: byKey})),
-			ways:  ways{"use a HoldingStore": unwrap},
-		},
 		{
 			name:  "a shard",
 			says:  "and the consumer checks no tenant",
 			in:    refusal,
-			cause: deploying(release{store: func(s *memstore.Store) yekbar.Store[tx] { return shardStore{s} }}),
+			cause: deploying(release{store: func(s *memtest.Store) yekbar.Store[tx] { return shardStore{s} }}),
 			ways: ways{"set CheckTenant": changing(func(r *release) {
 				r.config.CheckTenant = func(context.Context, *yekbar.Message) error { return nil }
 			})},
@@ -321,6 +276,6 @@ func TestAdviceAboutWrappedStores(t *testing.T) {
 	})
 }
 
-type shardStore struct{ *memstore.Store }
+type shardStore struct{ *memtest.Store }
 
 func (shardStore) Shard(context.Context) (string, error) { return "-80", nil }

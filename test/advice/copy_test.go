@@ -10,10 +10,10 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/operator/recovering"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/outbox"
-	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -51,7 +51,7 @@ func TestAdviceAboutACopy(t *testing.T) {
 
 // dumpWithWaitingWork returns a dump in which three charges and an invoice wait. The service keeps
 // running on the original, where it has nothing to do: the charges are paused there.
-func (s *site) dumpWithWaitingWork() *memstore.Store {
+func (s *site) dumpWithWaitingWork() *memtest.Store {
 	shop := relayTo(s.invoices, outbox.RelayConfig{})
 	shop.charges.Repeat = effect.Forever
 	s.deploy(shop)

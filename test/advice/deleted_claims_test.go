@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/yekbartest"
 )
 
 func TestAdviceOfDeletedClaims(t *testing.T) {
-	withoutClaims := release{store: func(s *memstore.Store) yekbar.Store[tx] { return claimlessStore{s} }}
+	withoutClaims := release{store: func(s *memtest.Store) yekbar.Store[tx] { return claimlessStore{s} }}
 
 	follow(t, []row{{
 		name: "the claims were emptied between two runs",
@@ -64,6 +64,6 @@ func TestClaimsThatAreGoneForAKnownReasonGetNoWarning(t *testing.T) {
 }
 
 // A claimlessStore says that no consumer has claims.
-type claimlessStore struct{ *memstore.Store }
+type claimlessStore struct{ *memtest.Store }
 
 func (claimlessStore) HasClaims(context.Context, string, time.Time) (bool, error) { return false, nil }

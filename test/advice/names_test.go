@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -274,7 +275,7 @@ func TestOneConfirmationLetsANewConsumerInheritASubscription(t *testing.T) {
 func TestNoFalseAlarmAboutNames(t *testing.T) {
 	onSite(t, "a consumer of another broker is just starting", func(s *site) {
 		// It has got this far, and has not stored its broker yet.
-		must.Succeed(s, s.store.Register(s.Context(), yekbar.Registration{Consumer: "mail", Subscription: "mem orders"}))
+		must.Succeed(s, s.store.Register(s.Context(), storage.Registration{Consumer: "mail", Subscription: "mem orders"}))
 		must.Get(s.store.Watermark(s.Context(), "mail", 30*24*time.Hour))
 		deploying(release{})(s)
 

@@ -11,10 +11,11 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/push"
-	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 func TestAdviceAboutTheOutbox(t *testing.T) {
@@ -107,7 +108,7 @@ func TestAdviceAboutTheOutbox(t *testing.T) {
 			in:   lasting,
 			cause: func(s *site) {
 				r := relayTo(s.invoices, outbox.RelayConfig{Listen: true})
-				r.store = func(inner *memstore.Store) yekbar.Store[tx] { return pooledStore{inner} }
+				r.store = func(inner *memtest.Store) yekbar.Store[tx] { return pooledStore{inner} }
 				s.deploy(r)
 			},
 			ways: ways{"switch it off": runRelay},
@@ -271,10 +272,10 @@ func wantInvoices(want int) func(*site) {
 }
 
 // A pooledStore has an outbox that tries in vain to listen.
-type pooledStore struct{ *memstore.Store }
+type pooledStore struct{ *memtest.Store }
 
-func (p pooledStore) OutboxQueue() outbox.Queue { return deafQueue{p.Store.OutboxQueue()} }
+func (p pooledStore) OutboxQueue() outboxtable.Queue { return deafQueue{p.Store.OutboxQueue()} }
 
-type deafQueue struct{ outbox.Queue }
+type deafQueue struct{ outboxtable.Queue }
 
 func (deafQueue) Listen(context.Context, func()) error { return errDown }

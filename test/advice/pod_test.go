@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/service"
-	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 // moment is long enough for a process to start, handle its messages, and store its warnings.
@@ -119,7 +119,7 @@ func (p *pod) refusal() error {
 
 // A killableStore makes a stop look like a kill: the process can't note that it has stopped.
 type killableStore struct {
-	*memstore.Store
+	*memtest.Store
 	killed *atomic.Bool
 }
 

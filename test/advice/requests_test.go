@@ -11,8 +11,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
-	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 func TestAdviceAboutRequests(t *testing.T) {
@@ -26,7 +26,7 @@ func TestAdviceAboutRequests(t *testing.T) {
 		return func(s *site) {
 			s.down.Store(true)
 			r := withAPI("checkout", byUser)
-			r.store = func(inner *memstore.Store) yekbar.Store[tx] { return pruningStore{inner, s, prune} }
+			r.store = func(inner *memtest.Store) yekbar.Store[tx] { return pruningStore{inner, s, prune} }
 			s.deploy(r)
 		}
 	}
@@ -128,7 +128,7 @@ func repeatRequest(s *site) {
 
 // A pruningStore has trouble with old keys until the site is repaired.
 type pruningStore struct {
-	*memstore.Store
+	*memtest.Store
 	site     *site
 	troubled func(ctx context.Context, limit int) (deleted int, more bool, err error)
 }

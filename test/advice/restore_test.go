@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"strconv"
 	"strings"
@@ -15,9 +16,10 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/operator/recovering"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
-	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/worker"
 	"github.com/yekbar-go/yekbar/yekbartest"
 )
@@ -124,7 +126,7 @@ func TestAdviceOfMissingClaims(t *testing.T) {
 			in:   refusal,
 			cause: func(s *site) {
 				store := &emptiedStore{Store: s.store}
-				s.deploy(release{store: func(*memstore.Store) yekbar.Store[tx] { return store }})
+				s.deploy(release{store: func(*memtest.Store) yekbar.Store[tx] { return store }})
 				s.order(3)
 				s.pass(time.Millisecond)
 				store.emptiedAt.Store(time.Now().UnixNano())
@@ -141,7 +143,7 @@ func TestAdviceOfMissingClaims(t *testing.T) {
 				s.loseLastPosition()
 				store := &emptiedStore{Store: s.store}
 				store.emptiedAt.Store(time.Now().UnixNano())
-				s.deploy(release{store: func(*memstore.Store) yekbar.Store[tx] { return store }})
+				s.deploy(release{store: func(*memtest.Store) yekbar.Store[tx] { return store }})
 			},
 			ways: ways{"say that nothing was restored": sayNothingRestored},
 		},
@@ -345,7 +347,7 @@ func restoringAfterASkip(r release) func(*site) {
 	}
 }
 
-func (s *site) restore(backup *memstore.Store) {
+func (s *site) restore(backup *memtest.Store) {
 	s.stopAll()
 	s.store = backup
 	s.deploy(s.current)
@@ -402,7 +404,7 @@ func (s slowPositions) Positions(ctx context.Context) (map[string]string, error)
 
 // An emptiedStore doesn't find the claims from before a time.
 type emptiedStore struct {
-	*memstore.Store
+	*memtest.Store
 	emptiedAt atomic.Int64 // in Unix nanoseconds
 }
 
@@ -412,4 +414,24 @@ func (s *emptiedStore) Claim(ctx context.Context, consumer, id string) (yekbar.C
 		return yekbar.Claimed{}, yekbar.ErrNoClaim
 	}
 	return claim, err
+}
+
+func (s *emptiedStore) Trail() trail.Reader { return emptiedTrail{s.Store.Trail(), s} }
+
+type emptiedTrail struct {
+	trail.Reader
+	store *emptiedStore
+}
+
+func (r emptiedTrail) Claims(ctx context.Context, keys []trail.ClaimKey) (map[trail.ClaimKey]trail.Claim, error) {
+	found, err := r.Reader.Claims(ctx, keys)
+	maps.DeleteFunc(found, func(key trail.ClaimKey, _ trail.Claim) bool {
+		_, err := r.store.Claim(ctx, key.Consumer, key.Key)
+		return errors.Is(err, yekbar.ErrNoClaim)
+	})
+	return found, err
+}
+
+func (r emptiedTrail) ClaimsOnBeat(ctx context.Context, keys []trail.ClaimKey) (map[trail.ClaimKey]trail.Claim, error) {
+	return r.Claims(ctx, keys)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -31,11 +32,10 @@ type release struct {
 	caller  worker.Config
 
 	// Each of these wraps or replaces a piece of the shop.
-	store         func(*memstore.Store) yekbar.Store[tx]
-	consumerStore func(yekbar.Store[tx]) yekbar.Store[tx] // not for the effect
-	source        func(broker.Source) broker.Source
-	handler       func(handler) handler
-	call          func(effect.DoFunc) effect.DoFunc
+	store   func(*memtest.Store) yekbar.Store[tx]
+	source  func(broker.Source) broker.Source
+	handler func(handler) handler
+	call    func(effect.DoFunc) effect.DoFunc
 
 	// more adds further parts.
 	more func(*pod)
@@ -52,7 +52,7 @@ func (s *site) build(p *pod, r release) {
 
 	source := wrapped(s.source(cmp.Or(r.subscription, "orders")), r.source)
 	r.config.Logger = p.logger()
-	stock, err := yekbar.NewConsumer(cmp.Or(r.consumer, "stock"), wrapped(store, r.consumerStore), wrapped[handler](p.book, r.handler), r.config)
+	stock, err := yekbar.NewConsumer(cmp.Or(r.consumer, "stock"), store, wrapped[handler](p.book, r.handler), r.config)
 	if p.app.Check(err) {
 		p.app.Worker(source, stock, r.worker)
 	}

@@ -12,15 +12,15 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
-	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 // A site is a database, a stream of orders, a payment provider, and the processes of a shop.
 type site struct {
 	*testing.T
-	store *memstore.Store
+	store *memtest.Store
 
 	caps          broker.Capabilities          // of the subscriptions that are created from now on
 	subscriptions map[string]*membroker.Broker // by name
@@ -47,7 +47,7 @@ func onSite(t *testing.T, name string, test func(*site)) {
 		synctest.Test(t, func(t *testing.T) {
 			test(&site{
 				T:             t,
-				store:         memstore.New(),
+				store:         memtest.New(),
 				caps:          membroker.Typical(),
 				subscriptions: map[string]*membroker.Broker{},
 				invoices:      membroker.New(membroker.Config{}),

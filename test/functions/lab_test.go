@@ -23,8 +23,10 @@ import (
 	"github.com/yekbar-go/yekbar/console"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/stack"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -38,7 +40,7 @@ type (
 // A lab runs parts of Yekbar in memory and in virtual time, and collects all that a person would see.
 type lab struct {
 	*testing.T
-	store  *memstore.Store
+	store  *memtest.Store
 	broker *membroker.Broker
 	fault  string        // what trap does: "panic", "hang" or nothing
 	ended  chan struct{} // ends a hang
@@ -52,7 +54,7 @@ type lab struct {
 // outcome runs a use for 20 minutes. It returns the reports, and the work as "done: [a b]".
 func outcome(t *testing.T, fault string, use func(*lab)) (text string) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &lab{T: t, store: memstore.New(), broker: membroker.New(membroker.Config{Capabilities: membroker.Typical()}), fault: fault, ended: make(chan struct{})}
+		l := &lab{T: t, store: memtest.New(), broker: membroker.New(membroker.Config{Capabilities: membroker.Typical()}), fault: fault, ended: make(chan struct{})}
 		defer close(l.ended)
 		slog.SetDefault(slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{Level: slog.LevelWarn})))
 
@@ -248,7 +250,7 @@ func (l *lab) look(c console.Config, page string) {
 	}
 	must.Get(l.store.Hold(l.Context(), &yekbar.HeldMessage{
 		Consumer: "shop", MessageID: "1", State: yekbar.StateDead, Reason: yekbar.ReasonPermanent, Message: *event("a", "1", "{}"),
-	}))
+	}, storage.AnyVersion))
 	l.request(must.Get(console.New(l.store, c)), http.MethodGet, page)
 }
 

@@ -18,6 +18,8 @@ import (
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -90,7 +92,7 @@ func realDefaults(t *testing.T) (configs, exceptions map[string]reflect.Value) {
 		}
 		return reflect.ValueOf(part)
 	}
-	store, b := memstore.New(), membroker.New(membroker.Config{Topics: []string{"orders"}})
+	store, b := memtest.New(), membroker.New(membroker.Config{Topics: []string{"orders"}})
 	handle := func(context.Context, *memstore.Tx, *yekbar.Message) error { return nil }
 	serve := func(http.ResponseWriter, *http.Request, *memstore.Tx) error { return nil }
 	call := func(context.Context, *effect.Call) ([]byte, error) { return nil, nil }
@@ -103,7 +105,7 @@ func realDefaults(t *testing.T) (configs, exceptions map[string]reflect.Value) {
 	if err := sqlStore.InTx(t.Context(), nil); !errors.Is(err, errors.ErrUnsupported) {
 		t.Fatalf("the store didn't try to begin a transaction: %v", err)
 	}
-	_, _, names := sqlStore.Database()
+	_, _, names := whole.SQLOf(sqlStore).Database()
 
 	consumer, err := yekbar.NewConsumer("inventory", store, handle, yekbar.Config{})
 	configs = map[string]reflect.Value{

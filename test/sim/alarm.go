@@ -177,7 +177,7 @@ func (p *process) checkAlarmed(occasion string) {
 
 // openAlarm returns a consumer whose loss of claims is not recovered, or "".
 func (w *world) openAlarm() string {
-	if alarm := must.Get(recovery.ReadAlarm(background, w.orders.db, w.orders.db)); alarm != nil {
+	if alarm := must.Get(recovery.ReadAlarm(background, w.orders.db)); alarm != nil {
 		return alarm.FoundBy
 	}
 

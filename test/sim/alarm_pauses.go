@@ -67,11 +67,11 @@ func (s store) recordAlarm(ctx context.Context, e yekbar.AuditEntry) error {
 }
 
 // beginCallChecked is BeginCall, which must begin no call during an alarm.
-func (s store) beginCallChecked(ctx context.Context, consumer, id string, repeat time.Duration) (storage.EffectCalls, bool, error) {
+func (s store) beginCallChecked(ctx context.Context, consumer, id string, version yekbar.Version, repeat time.Duration) (storage.EffectCalls, bool, error) {
 	var alarmedBefore bool
 	s.p.locked(func() { alarmedBefore = s.p.alarmed })
 
-	calls, begun, err := s.Database.BeginCall(ctx, consumer, id, repeat)
+	calls, begun, err := s.Database.BeginCall(ctx, consumer, id, version, repeat)
 	s.p.locked(func() {
 		if errors.Is(err, yekbar.ErrRestoreAlarm) {
 			s.p.occurred("alarm: a call is refused")

@@ -12,8 +12,8 @@ import (
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/errorkind"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
-	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -190,7 +190,7 @@ func (p *process) checkHeld(it *item, h *yekbar.HeldMessage) {
 }
 
 // checkSettled checks the results that a relay records.
-func (w *world) checkSettled(settled []outbox.Settled) {
+func (w *world) checkSettled(settled []outboxtable.Settled) {
 	for _, s := range settled {
 		w.checkBlame(s)
 		switch it := w.items[s.Message.ID]; {

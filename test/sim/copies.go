@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // With the feature "copies", all processes get a failing message at the same moment, as replicas
@@ -34,7 +35,7 @@ func (d *delivery) Attempt() (n int, redelivered bool) {
 
 // checkStartRecord checks a start record that the database has written. A record that expires at once
 // counts a crash. So the process of the record before it must have ended, or lost its delivery.
-func (p *process) checkStartRecord(id string, lasts time.Duration, earlier yekbar.Attempts) {
+func (p *process) checkStartRecord(id string, lasts time.Duration, earlier storage.Attempts) {
 	it := p.items[bare(id)]
 	if it == nil {
 		return

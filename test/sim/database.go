@@ -11,54 +11,17 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
-	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/internal/records/prune"
-	"github.com/yekbar-go/yekbar/internal/records/recovery"
-	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/internal/trail"
-	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
-// A Store has all abilities that the simulation uses.
-type Store interface {
-	yekbar.HoldingStore
-	storage.HeldCounter
-	yekbar.AttemptStore
-	yekbar.EntityStore
-	yekbar.OperatorStore
-	storage.RepeatStore
-	storage.ReplayStore
-	storage.RestoreStore
-	yekbar.RetentionStore
-	yekbar.RegistryStore
-	yekbar.PositionStore
-	storage.MinuteStore
-	storage.EffectStore
-	storage.EffectOperator
-	storage.RateStore
-	outbox.Backend
-	trail.Store
-	abilities.RenewalStore
-	abilities.FailureCounter
-	prune.RestingStore
-	erasure.Store
-	settings.Store
-	recovery.CallStore
-	recovery.RelayStore
-	Features() yekbar.Features
-}
-
 // Tables is a database with transactions of type Tx, and with a table for the handlers.
 type Tables[Tx any] struct {
-	Store interface {
-		Store
-		yekbar.Store[Tx]
-	}
+	Store  yekbar.Store[Tx]
 	Insert func(ctx context.Context, tx Tx, name string) error // adds a row
 	Count  func(name string) int                               // counts the committed rows of a name
 	Backup func() *Database
@@ -69,7 +32,7 @@ type Tables[Tx any] struct {
 
 // A Database is Tables without their type of transaction.
 type Database struct {
-	Store
+	storage.Backend
 	attempt func(context.Context, []yekbar.Claim, func(context.Context, any, []int) error) ([]yekbar.Claimed, error)
 	bind    func(tx any) (yekbar.Session, error)
 	insert  func(ctx context.Context, tx any, name string) error
@@ -89,7 +52,7 @@ func (db *Database) mayBlockAWrite() bool { return db.bySQL != nil && db.open > 
 // Database returns the tables for Run.
 func (t Tables[Tx]) Database() *Database {
 	return &Database{
-		Store: t.Store, count: t.Count, backup: t.Backup, close: t.Close, bySQL: t.OutboxSQL, turn: make(chan struct{}, 1),
+		Backend: whole.Backend(t.Store), count: t.Count, backup: t.Backup, close: t.Close, bySQL: t.OutboxSQL, turn: make(chan struct{}, 1),
 		attempt: func(ctx context.Context, claims []yekbar.Claim, fn func(context.Context, any, []int) error) ([]yekbar.Claimed, error) {
 			return t.Store.Attempt(ctx, claims, func(ctx context.Context, tx Tx, fresh []int) error { return fn(ctx, tx, fresh) })
 		},
@@ -99,9 +62,9 @@ func (t Tables[Tx]) Database() *Database {
 }
 
 // Memory returns an empty database in memory.
-func Memory(links bool) *Database { return inMemory(memstore.NewWith(memstore.Config{Links: links})) }
+func Memory(links bool) *Database { return inMemory(memtest.NewWith(memstore.Config{Links: links})) }
 
-func inMemory(s *memstore.Store) *Database {
+func inMemory(s *memtest.Store) *Database {
 	return Tables[*memstore.Tx]{
 		Store: s,
 		Insert: func(_ context.Context, tx *memstore.Tx, name string) error {
@@ -132,10 +95,20 @@ func collect[T any](list iter.Seq2[T, error]) (all []T, _ error) {
 	return all, nil
 }
 
-// A store is a database as one process reaches it.
+// A store is a database as one process reaches it. Each method of storage.Backend that sends a
+// request needs its counterpart here, or it would meet no faults.
 type store struct {
 	*Database
 	p *process
+}
+
+// Unwrap leads to the backend with its faults. It hides the database's SQL, whose statements would
+// meet none.
+func (s store) Unwrap() any { return struct{ storage.Backend }{s} }
+
+// InTx panics, because the simulation's checks know only transactions with claims.
+func (s store) InTx(context.Context, func(context.Context, any) error) error {
+	panic("the simulation has no transactions without a claim")
 }
 
 // inTurn is do for a change of a consumer's row. The checks learn of these in the order of
@@ -242,7 +215,7 @@ func (p *process) crowded(claims []yekbar.Claim) (err error) {
 	return err
 }
 
-func (s store) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
+func (s store) Hold(ctx context.Context, h *yekbar.HeldMessage, version yekbar.Version) (bool, error) {
 	var it *item
 	s.p.locked(func() { it = s.p.itemOf(h) })
 	what := fmt.Sprintf("hold %s %s as %s after %d attempts", it.name, h.State, h.Reason, h.Attempts)
@@ -250,7 +223,7 @@ func (s store) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
 		if s.p.refusesAsTooLarge(it) {
 			return false, yekbar.ErrTooLarge
 		}
-		held, err := s.Database.Hold(ctx, h)
+		held, err := s.Database.Hold(ctx, h, version)
 		if held && err == nil {
 			s.p.locked(func() { s.p.checkHeld(it, h) })
 		}
@@ -278,7 +251,7 @@ func (s store) ParkAll(ctx context.Context, messages []*yekbar.HeldMessage, wait
 			return nil, yekbar.ErrTooLarge
 		}
 
-		claimed, err := s.Store.(abilities.ParkingStore).ParkAll(ctx, messages, wait)
+		claimed, err := s.Database.ParkAll(ctx, messages, wait)
 		s.p.locked(func() {
 			for i, c := range claimed {
 				if c.Fresh {
@@ -309,10 +282,10 @@ func (p *process) refusesAsTooLarge(it *item) (tooLarge bool) {
 	return tooLarge
 }
 
-func (s store) HeldKeys(ctx context.Context, consumer string) ([]string, error) {
+func (s store) HeldKeys(ctx context.Context, consumer string, filter storage.KeyFilter) ([]string, error) {
 	return call(ctx, s.p, reads, "read-keys", func(ctx context.Context) ([]string, error) {
-		keys, err := s.Database.HeldKeys(ctx, consumer)
-		if limit := abilities.KeyFilterOf(ctx).Limit; err == nil && limit > 0 && s.p.manyKeys && time.Now().Minute()%2 == 0 {
+		keys, err := s.Database.HeldKeys(ctx, consumer, filter)
+		if limit := filter.Limit; err == nil && limit > 0 && s.p.manyKeys && time.Now().Minute()%2 == 0 {
 			keys = make([]string, limit) // there are so many others that the answer has none of the run's keys
 			for i := range keys {
 				keys[i] = fmt.Sprint("crowd-", i)
@@ -338,15 +311,15 @@ func (s store) TakeDue(ctx context.Context, consumer string, limit int, lease ti
 	})
 }
 
-func (s store) RenewLease(ctx context.Context, l abilities.Lease, d time.Duration) (time.Time, error) {
+func (s store) RenewLease(ctx context.Context, l storage.Lease, d time.Duration) (time.Time, error) {
 	return call(ctx, s.p, writes, "renew-lease "+l.MessageID, func(ctx context.Context) (time.Time, error) {
 		s.p.locked(func() { s.p.occurred("the lease of an effect is renewed") })
 		return s.Database.RenewLease(ctx, l, d)
 	})
 }
 
-func (s store) AddFailure(ctx context.Context, consumer, id, failure string) (yekbar.Attempts, error) {
-	return call(ctx, s.p, writes, "count-failure "+id, func(ctx context.Context) (yekbar.Attempts, error) {
+func (s store) AddFailure(ctx context.Context, consumer, id, failure string) (storage.Attempts, error) {
+	return call(ctx, s.p, writes, "count-failure "+id, func(ctx context.Context) (storage.Attempts, error) {
 		a, err := s.Database.AddFailure(ctx, consumer, id, failure)
 		s.p.locked(func() { s.p.checkAttempts(s.p.items[bare(id)], a.Failed, a.Errors) })
 		return a, err
@@ -357,10 +330,10 @@ func (s store) CountFailures(ctx context.Context, consumer, id string) (int, err
 	return call(ctx, s.p, reads, "read-failures "+id, func(ctx context.Context) (int, error) { return s.Database.CountFailures(ctx, consumer, id) })
 }
 
-func (s store) Start(ctx context.Context, consumer, id string, within time.Duration) (yekbar.Attempts, error) {
+func (s store) Start(ctx context.Context, consumer, id string, within time.Duration) (storage.Attempts, error) {
 	p, answered := s.p, false
 	p.locked(func() { p.started[bare(id)] = true })
-	a, err := call(ctx, p, writes, "record-start "+id, func(ctx context.Context) (yekbar.Attempts, error) {
+	a, err := call(ctx, p, writes, "record-start "+id, func(ctx context.Context) (storage.Attempts, error) {
 		p.locked(func() {
 			// A late record can't be told from a death, because its process doesn't know of it.
 			if answered {
@@ -432,8 +405,8 @@ func (s store) Positions(ctx context.Context, consumer string) (map[string]strin
 	return call(ctx, s.p, reads, "read-positions", func(ctx context.Context) (map[string]string, error) { return s.Database.Positions(ctx, consumer) })
 }
 
-func (s store) Watermark(ctx context.Context, consumer string, retention time.Duration) (yekbar.Window, error) {
-	return call(ctx, s.p, writes, "watermark", func(ctx context.Context) (yekbar.Window, error) {
+func (s store) Watermark(ctx context.Context, consumer string, retention time.Duration) (storage.Window, error) {
+	return call(ctx, s.p, writes, "watermark", func(ctx context.Context) (storage.Window, error) {
 		return s.Database.Watermark(ctx, consumer, retention)
 	})
 }
@@ -480,9 +453,9 @@ func (s store) ConfirmSubscription(ctx context.Context, consumer, subscription s
 	})
 }
 
-func (s store) EffectDone(ctx context.Context, consumer, id string, answer []byte, by yekbar.Actor) error {
+func (s store) EffectDone(ctx context.Context, consumer, id string, version yekbar.Version, answer []byte, by yekbar.Actor) error {
 	return do(ctx, s.p, transactions, "effect-done "+id, func(ctx context.Context) error {
-		return s.Database.EffectDone(ctx, consumer, id, answer, by)
+		return s.Database.EffectDone(ctx, consumer, id, version, answer, by)
 	})
 }
 

@@ -18,7 +18,7 @@ func (b publisher) Addresses() []string { return []string{"broker", fmt.Sprint("
 
 func (s store) RecordAfter(ctx context.Context, e yekbar.AuditEntry, newest int64) (bool, error) {
 	return call(ctx, s.p, writes, "record "+e.Action, func(ctx context.Context) (bool, error) {
-		return s.Database.Store.(destinations.Store).RecordAfter(ctx, e, newest)
+		return s.Database.RecordAfter(ctx, e, newest)
 	})
 }
 
@@ -62,7 +62,7 @@ func (w *world) startOtherService() {
 // knowsDestinations reports whether the database has the broker's address, and keeps it. It needs
 // the lock.
 func (w *world) knowsDestinations() bool {
-	r, _, err := destinations.Read(background, w.orders.db.Store.(destinations.Store))
+	r, _, err := destinations.Read(background, w.orders.db)
 	return err == nil && len(r.Routes) > 0 && len(r.Routes[len(r.Routes)-1].To) > 0 && !w.on["restore"]
 }
 

@@ -53,31 +53,26 @@ func (w *world) remembersKey(c *customer) bool {
 	return w.effect.Repeat > 0 && time.Since(c.firstPerformed)-provider.late <= w.effect.Repeat
 }
 
-// Bind lets the transaction after a call delete the record of its start, in every other
-// process. The others delete it afterwards, as earlier releases do.
+// Bind lets the transaction after a call delete the record of its start, but only in every other
+// process. Earlier releases delete it after COMMIT, and leave it if that fails.
 func (s store) Bind(tx any) (yekbar.Session, error) {
 	session, err := s.bind(tx)
 	afterCall := false
 	s.p.locked(func() { afterCall = s.p.afterCall[tx] })
-	if err != nil || !afterCall || s.p.slot%2 == 1 {
+	if err != nil || !afterCall || s.p.slot%2 == 0 {
 		return session, err
 	}
-	return clearingSession{session.(storage.EffectSession), s.Store}, nil
+	return untidySession{session.(storage.Session)}, nil
 }
 
-// A clearingSession takes the process's store for the session's own.
-type clearingSession struct {
-	storage.EffectSession
-	own yekbar.AttemptStore
-}
+// An untidySession leaves the records of attempts.
+type untidySession struct{ storage.Session }
 
-func (s clearingSession) ClearAttempts(ctx context.Context, _ yekbar.AttemptStore, consumer, id string) (bool, error) {
-	return s.EffectSession.(storage.AttemptSession).ClearAttempts(ctx, s.own, consumer, id)
-}
+func (untidySession) ClearAttempts(context.Context, string, string) error { return nil }
 
-func (s store) BeginCall(ctx context.Context, consumer, id string, repeat time.Duration) (storage.EffectCalls, bool, error) {
+func (s store) BeginCall(ctx context.Context, consumer, id string, version yekbar.Version, repeat time.Duration) (storage.EffectCalls, bool, error) {
 	return call2(ctx, s.p, writes, "record-call "+id, func(ctx context.Context) (storage.EffectCalls, bool, error) {
-		return s.beginCallChecked(ctx, consumer, id, repeat)
+		return s.beginCallChecked(ctx, consumer, id, version, repeat)
 	})
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 // longerThanARun is the age for expiry in workers and relays. So their passes meet faults, but only
@@ -23,6 +23,24 @@ type eraser struct {
 	erasure.Eraser
 	p  *process
 	db *Database // a restore replaces its tables under a survivor
+}
+
+func (e eraser) Search(ctx context.Context, q erasure.Query, take func(erasure.Trace)) error {
+	return do(ctx, e.p, reads, "search-traces", func(ctx context.Context) error {
+		return e.db.Eraser().Search(ctx, q, take)
+	})
+}
+
+func (e eraser) Keyless(ctx context.Context) (map[string]int, error) {
+	return call(ctx, e.p, reads, "count-keyless", func(ctx context.Context) (map[string]int, error) {
+		return e.db.Eraser().Keyless(ctx)
+	})
+}
+
+func (e eraser) Erase(ctx context.Context, t erasure.Trace, force bool, by yekbar.Actor) (bool, error) {
+	return call(ctx, e.p, transactions, "erase", func(ctx context.Context) (bool, error) {
+		return e.db.Eraser().Erase(ctx, t, force, by)
+	})
 }
 
 func (e eraser) ExpireCopies(ctx context.Context, step erasure.Step) ([]int64, error) {
@@ -41,7 +59,7 @@ func (w *world) erase() {
 	var force bool
 	w.onTables(func(db *Database) {
 		force = pick(w.random, true, true, false)
-		rows := must.Get(collect(db.OutboxQueue().(outbox.OperatorQueue).Rows(background, outbox.Filter{})))
+		rows := must.Get(collect(db.OutboxQueue().Rows(background, outboxtable.Filter{})))
 		if len(rows) > 0 && w.random.IntN(3) == 0 { // a relay may be sending it; its key must go on in order
 			r := pick(w.random, rows...)
 			it, t = w.items[string(r.Message.Payload)], erasure.Trace{Place: erasure.InOutbox, Position: r.Position, ID: r.Message.ID, Key: r.Message.OrderingKey}

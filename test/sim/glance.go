@@ -6,16 +6,16 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
-	"github.com/yekbar-go/yekbar/internal/records/headstart"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-// Glance gives this ability to memstore too, so that all runs have workers that rely on it.
+// Glance gives exact answers for memstore too, whose own Glance always says true. So all runs have
+// workers that rely on it.
 func (s store) Glance(ctx context.Context, consumer string, withKeys bool) (due, keys bool) {
 	// It counts as a write, because it notices a server that takes none.
 	due, keys, err := call2(ctx, s.p, writes, "glance", func(ctx context.Context) (due, keys bool, err error) {
-		if own, ok := s.Store.(abilities.GlanceStore); ok {
-			due, keys = own.Glance(ctx, consumer, withKeys)
+		if storage.SQLOf(s.Backend) != nil {
+			due, keys = s.Database.Glance(ctx, consumer, withKeys)
 			return due, keys, nil
 		}
 
@@ -25,10 +25,4 @@ func (s store) Glance(ctx context.Context, consumer string, withKeys bool) (due,
 		return due, keys && withKeys, err
 	})
 	return due || err != nil, keys || err != nil
-}
-
-func (s store) ExpectHeadStarts(consumer string) {
-	if own, ok := s.Store.(headstart.Store); ok {
-		own.ExpectHeadStarts(consumer)
-	}
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 // With the feature "hangup", the relay's destination hangs up on one row, and the whole call fails.
@@ -39,7 +39,7 @@ func (w *world) hangsUp(ms []*yekbar.Message) bool {
 }
 
 // checkBlame checks that a hang-up costs only that row an attempt.
-func (w *world) checkBlame(s outbox.Settled) {
+func (w *world) checkBlame(s outboxtable.Settled) {
 	if !strings.Contains(s.Err, broker.ErrHungUp.Error()) {
 		return
 	}

@@ -11,28 +11,21 @@ import (
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
-func (s store) Trail() trail.Reader {
-	r := s.Database.Trail()
-	return trailReader{r, r.(trail.BatchReader), s.p, s.Database}
-}
+func (s store) Trail() trail.Reader { return trailReader{s.Database.Trail(), s.p, s.Database} }
 
 // A trailReader has the links and the claims as one process reaches them.
 type trailReader struct {
 	trail.Reader
-	trail.BatchReader
 	p  *process
 	db *Database
 }
 
 // present returns the reader of the present tables. A restore replaces them under a survivor.
-func (l trailReader) present() trail.BatchReader { return l.db.Trail().(trail.BatchReader) }
+func (l trailReader) present() trail.Reader { return l.db.Trail() }
 
 func (l trailReader) PruneLinks(ctx context.Context, limit int) (int, error) {
 	return call(ctx, l.p, writes, "prune-links", func(ctx context.Context) (int, error) { return l.Reader.PruneLinks(ctx, limit) })
 }
-
-// StandsFor lets the workers of runs without links read each claim alone, as behind a user's wrapper.
-func (l trailReader) StandsFor(any) bool { return l.p.on["links"] }
 
 func (l trailReader) Claims(ctx context.Context, keys []trail.ClaimKey) (map[trail.ClaimKey]trail.Claim, error) {
 	return call(ctx, l.p, reads, "read-claims", func(ctx context.Context) (map[trail.ClaimKey]trail.Claim, error) {
@@ -43,6 +36,78 @@ func (l trailReader) Claims(ctx context.Context, keys []trail.ClaimKey) (map[tra
 func (l trailReader) ClaimsOnBeat(ctx context.Context, keys []trail.ClaimKey) (map[trail.ClaimKey]trail.Claim, error) {
 	return call(ctx, l.p, reads, "read-claims", func(ctx context.Context) (map[trail.ClaimKey]trail.Claim, error) {
 		return l.present().ClaimsOnBeat(ctx, keys)
+	})
+}
+
+func (l trailReader) Consumers(ctx context.Context) ([]trail.Consumer, error) {
+	return call(ctx, l.p, reads, "list-consumers", func(ctx context.Context) ([]trail.Consumer, error) {
+		return l.present().Consumers(ctx)
+	})
+}
+
+func (l trailReader) Keys(ctx context.Context, consumer, from string, limit int) ([]string, error) {
+	return call(ctx, l.p, reads, "list-claims", func(ctx context.Context) ([]string, error) {
+		return l.present().Keys(ctx, consumer, from, limit)
+	})
+}
+
+func (l trailReader) KeysWithID(ctx context.Context, consumer, id string) ([]string, error) {
+	return call(ctx, l.p, reads, "find-claims", func(ctx context.Context) ([]string, error) {
+		return l.present().KeysWithID(ctx, consumer, id)
+	})
+}
+
+func (l trailReader) HeldWithID(ctx context.Context, id string) ([]trail.ClaimKey, error) {
+	return call(ctx, l.p, reads, "find-held", func(ctx context.Context) ([]trail.ClaimKey, error) {
+		return l.present().HeldWithID(ctx, id)
+	})
+}
+
+func (l trailReader) Strays(ctx context.Context, consumer string, limit int) ([]trail.Stray, error) {
+	return call(ctx, l.p, reads, "list-strays", func(ctx context.Context) ([]trail.Stray, error) {
+		return l.present().Strays(ctx, consumer, limit)
+	})
+}
+
+func (l trailReader) Records(ctx context.Context, consumer string, keys []string) (map[string]trail.Record, error) {
+	return call(ctx, l.p, reads, "read-records", func(ctx context.Context) (map[string]trail.Record, error) {
+		return l.present().Records(ctx, consumer, keys)
+	})
+}
+
+func (l trailReader) History(ctx context.Context, consumer string, keys []string, limit int) ([]yekbar.AuditEntry, error) {
+	return call(ctx, l.p, reads, "read-audit", func(ctx context.Context) ([]yekbar.AuditEntry, error) {
+		return l.present().History(ctx, consumer, keys, limit)
+	})
+}
+
+func (l trailReader) Entries(ctx context.Context, consumer string, keys []string, take func(*yekbar.AuditEntry)) error {
+	return do(ctx, l.p, reads, "read-audit", func(ctx context.Context) error {
+		return l.present().Entries(ctx, consumer, keys, take)
+	})
+}
+
+func (l trailReader) Untried(ctx context.Context, batch string, keys []string) ([]string, error) {
+	return call(ctx, l.p, reads, "list-untried", func(ctx context.Context) ([]string, error) {
+		return l.present().Untried(ctx, batch, keys)
+	})
+}
+
+func (l trailReader) Links(ctx context.Context, ids []string, limit int) ([]trail.Link, error) {
+	return call(ctx, l.p, reads, "read-links", func(ctx context.Context) ([]trail.Link, error) {
+		return l.present().Links(ctx, ids, limit)
+	})
+}
+
+func (l trailReader) Consequences(ctx context.Context, ids []string, limit int) ([]trail.Link, error) {
+	return call(ctx, l.p, reads, "read-links", func(ctx context.Context) ([]trail.Link, error) {
+		return l.present().Consequences(ctx, ids, limit)
+	})
+}
+
+func (l trailReader) Outbox(ctx context.Context, positions []int64, ids []string) ([]trail.OutboxRow, error) {
+	return call(ctx, l.p, reads, "show-rows", func(ctx context.Context) ([]trail.OutboxRow, error) {
+		return l.present().Outbox(ctx, positions, ids)
 	})
 }
 

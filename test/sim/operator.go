@@ -9,17 +9,16 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 // A change is a person's decision about an item.
 type change struct {
-	action  string
-	it      *item
-	saw     state // of a dead item, when the person looked
-	version yekbar.Version
-	heldAs  string // the reason that a stop gives back
-	do      func(context.Context) error
+	action string
+	it     *item
+	saw    state  // of a dead item, when the person looked
+	heldAs string // the reason that a stop gives back
+	do     func(context.Context) error
 }
 
 // operate is a person who lists held items, thinks, and changes some of them. In the
@@ -47,7 +46,7 @@ func (w *world) operate() {
 		if restored {
 			return
 		}
-		ctx, cancel := context.WithTimeout(storage.IfVersion(background, c.version), time.Second)
+		ctx, cancel := context.WithTimeout(background, time.Second)
 		err := c.do(ctx)
 		cancel()
 		if err == nil && c.it != nil {
@@ -74,7 +73,7 @@ func (w *world) lookAtHeld(db *Database) (changes []change) {
 	batch := fmt.Sprint(w.random.Int64())
 	for _, h := range w.heldForPeople(db) {
 		it, consumer, id := w.itemOf(h), h.Consumer, h.MessageID
-		c := change{action: w.decide(h.State == yekbar.StateDead), it: it, version: h.Version}
+		c := change{action: w.decide(h.State == yekbar.StateDead), it: it}
 		if h.State == yekbar.StateDead {
 			c.saw = it.state
 		}
@@ -82,23 +81,27 @@ func (w *world) lookAtHeld(db *Database) (changes []change) {
 		case c.action == "":
 			continue
 		case c.action == "hurry":
-			c.do = func(ctx context.Context) error { return db.MakeDue(ctx, consumer, id, person) }
+			c.do = func(ctx context.Context) error { return db.MakeDue(ctx, consumer, id, h.Version, person) }
 		case c.action == "discard" || h.Reason == yekbar.ReasonConflict || taken:
-			c.action, c.do = "discard", func(ctx context.Context) error { return db.Discard(ctx, consumer, id, person) }
+			c.action, c.do = "discard", func(ctx context.Context) error { return db.Discard(ctx, consumer, id, h.Version, person) }
 			if !w.calm() && w.random.IntN(3) == 0 {
 				changes = append(changes, c)
 				c = change{action: "restore", it: it, do: func(ctx context.Context) error { return db.Restore(ctx, consumer, id, person) }}
 			}
 		case h.Reason == yekbar.ReasonUnknown && it.customer.performed > 0:
-			c.action, c.do = "settle", func(ctx context.Context) error { return db.EffectDone(ctx, consumer, id, nil, person) }
+			c.action, c.do = "settle", func(ctx context.Context) error {
+				return db.EffectDone(ctx, consumer, id, h.Version, nil, person)
+			}
 		case h.Reason == yekbar.ReasonUnknown:
-			c.action, c.do = "repeat", func(ctx context.Context) error { return db.RepeatEffect(ctx, consumer, id, "", person) }
+			c.action, c.do = "repeat", func(ctx context.Context) error {
+				return db.RepeatEffect(ctx, consumer, id, h.Version, "", person)
+			}
 		case c.action == "correct" && !it.is("e") && (it.idError == nil || !w.keepsContents()) || h.Reason == yekbar.ReasonUndecodable:
 			c.action, c.do = "correct", func(ctx context.Context) error {
-				return db.ReplayAnyway(ctx, consumer, id, []byte(it.name+"+"), person)
+				return db.ReplayAnyway(ctx, consumer, id, h.Version, []byte(it.name+"+"), person)
 			}
 		case !yekbar.MayRepeat(h.Reason) && w.random.IntN(2) == 0:
-			r := storage.BulkReplay{Batch: batch + consumer, Consumer: consumer, Messages: map[string]yekbar.Version{id: h.HoldVersion()}, End: math.MaxInt64, Every: 2 * time.Second}
+			r := storage.BulkReplay{Batch: batch + consumer, Consumer: consumer, Messages: map[string]yekbar.Version{id: storage.HoldVersion(h)}, End: math.MaxInt64, Every: 2 * time.Second}
 			c.action, c.do = "replay", func(ctx context.Context) error { return changedOne(db.ReplayMany(ctx, r, person)) }
 			if !w.calm() && w.random.IntN(2) == 0 {
 				stops = append(stops, change{action: "stop", it: it, heldAs: h.Reason, do: func(ctx context.Context) error {
@@ -106,7 +109,9 @@ func (w *world) lookAtHeld(db *Database) (changes []change) {
 				}})
 			}
 		default:
-			c.action, c.do = "replay", func(ctx context.Context) error { return db.ReplayAnyway(ctx, consumer, id, nil, person) }
+			c.action, c.do = "replay", func(ctx context.Context) error {
+				return db.ReplayAnyway(ctx, consumer, id, h.Version, nil, person)
+			}
 		}
 		changes = append(changes, c)
 	}
@@ -122,14 +127,14 @@ func changedOne(ids []string, err error) error {
 }
 
 func (w *world) lookAtRows(db *Database) (changes []change) {
-	q := db.OutboxQueue().(outbox.OperatorQueue)
-	for _, r := range must.Get(collect(q.Rows(background, outbox.Filter{}))) {
-		c := change{action: w.decide(r.State == outbox.Dead), it: w.items[string(r.Message.Payload)], version: r.Version()}
+	q := db.OutboxQueue()
+	for _, r := range must.Get(collect(q.Rows(background, outboxtable.Filter{}))) {
+		c := change{action: w.decide(r.State == outboxtable.Dead), it: w.items[string(r.Message.Payload)]}
 		switch c.action {
 		case "discard":
-			c.do = func(ctx context.Context) error { return q.Discard(ctx, r.Position, person) }
+			c.do = func(ctx context.Context) error { return q.Discard(ctx, r.Position, r.Version(), person) }
 		case "hurry", "replay":
-			c.do = func(ctx context.Context) error { return q.Retry(ctx, r.Position, person) }
+			c.do = func(ctx context.Context) error { return q.Retry(ctx, r.Position, r.Version(), person) }
 		default:
 			continue
 		}

@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"fmt"
+	"iter"
 	"strings"
 	"time"
 
@@ -10,27 +11,27 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
-func (s store) OutboxQueue() outbox.Queue {
+func (s store) OutboxQueue() outboxtable.Queue {
 	return queue{s.Database.OutboxQueue(), s.p, new(time.Time), new(bool)}
 }
 
 // A queue is the outbox's table as one process reaches it.
 type queue struct {
-	outbox.Queue
+	outboxtable.Queue
 	p         *process
 	freeSince *time.Time // the relay has known of a free lane, and not called Lease; it needs the lock
 	left      *bool      // it has called Leave since; it needs the lock
 }
 
-func (q queue) Lease(ctx context.Context, relay string, release []int, d time.Duration) (outbox.Leases, error) {
+func (q queue) Lease(ctx context.Context, relay string, release []int, d time.Duration) (outboxtable.Leases, error) {
 	q.p.locked(func() {
 		*q.freeSince = time.Time{}
 		*q.left = false
 	})
-	return call(ctx, q.p, writes, "lease-lanes", func(ctx context.Context) (outbox.Leases, error) { return q.Queue.Lease(ctx, relay, release, d) })
+	return call(ctx, q.p, writes, "lease-lanes", func(ctx context.Context) (outboxtable.Leases, error) { return q.Queue.Lease(ctx, relay, release, d) })
 }
 
 func (q queue) Leave(ctx context.Context, relay string) error {
@@ -44,8 +45,8 @@ func (q queue) Leave(ctx context.Context, relay string) error {
 	return do(ctx, q.p, writes, "leave-lanes", func(ctx context.Context) error { return q.Queue.Leave(ctx, relay) })
 }
 
-func (q queue) Wake(ctx context.Context, lanes []outbox.Lane) (outbox.Woken, error) {
-	woken, err := call(ctx, q.p, writes, "wake-rows", func(ctx context.Context) (outbox.Woken, error) { return q.Queue.Wake(ctx, lanes) })
+func (q queue) Wake(ctx context.Context, lanes []outboxtable.Lane) (outboxtable.Woken, error) {
+	woken, err := call(ctx, q.p, writes, "wake-rows", func(ctx context.Context) (outboxtable.Woken, error) { return q.Queue.Wake(ctx, lanes) })
 	q.p.locked(func() {
 		switch since := *q.freeSince; {
 		case *q.left: // it gives the other relays time; the check of progress covers that
@@ -82,30 +83,32 @@ func (p *process) checkRelayHealth(row storage.WorkerMinute) {
 	}
 }
 
-func (q queue) Next(ctx context.Context, lanes []outbox.Lane, after int64, limit int) (outbox.Page, error) {
-	return call(ctx, q.p, reads, "list-rows", func(ctx context.Context) (outbox.Page, error) { return q.Queue.Next(ctx, lanes, after, limit) })
+func (q queue) Next(ctx context.Context, lanes []outboxtable.Lane, after int64, limit int) (outboxtable.Page, error) {
+	return call(ctx, q.p, reads, "list-rows", func(ctx context.Context) (outboxtable.Page, error) { return q.Queue.Next(ctx, lanes, after, limit) })
 }
 
-func (q queue) NextOf(ctx context.Context, lane outbox.Lane, key string, after int64, limit int) (outbox.Page, error) {
-	return call(ctx, q.p, reads, "list-key", func(ctx context.Context) (outbox.Page, error) { return q.Queue.NextOf(ctx, lane, key, after, limit) })
-}
-
-func (q queue) LastPosition(ctx context.Context) (int64, error) {
-	return call(ctx, q.p, reads, "last-position", q.Queue.(outbox.BacklogQueue).LastPosition)
-}
-
-func (q queue) NextComplete(ctx context.Context, lanes []outbox.Lane, after, last int64, limit int) (outbox.Page, error) {
-	return call(ctx, q.p, reads, "list-backlog", func(ctx context.Context) (outbox.Page, error) {
-		return q.Queue.(outbox.BacklogQueue).NextComplete(ctx, lanes, after, last, limit)
+func (q queue) NextOf(ctx context.Context, lane outboxtable.Lane, key string, after int64, limit int) (outboxtable.Page, error) {
+	return call(ctx, q.p, reads, "list-key", func(ctx context.Context) (outboxtable.Page, error) {
+		return q.Queue.NextOf(ctx, lane, key, after, limit)
 	})
 }
 
-func (q queue) Read(ctx context.Context, listed []*outbox.Row) ([]*outbox.Row, error) {
-	return call(ctx, q.p, reads, "read-rows", func(ctx context.Context) ([]*outbox.Row, error) { return q.Queue.Read(ctx, listed) })
+func (q queue) LastPosition(ctx context.Context) (int64, error) {
+	return call(ctx, q.p, reads, "last-position", q.Queue.LastPosition)
 }
 
-func (q queue) Settle(ctx context.Context, settled []outbox.Settled, keep bool) (int, error) {
-	what, request := "settle", make([]outbox.Settled, len(settled)) // a copy, because it may be late
+func (q queue) NextComplete(ctx context.Context, lanes []outboxtable.Lane, after, last int64, limit int) (outboxtable.Page, error) {
+	return call(ctx, q.p, reads, "list-backlog", func(ctx context.Context) (outboxtable.Page, error) {
+		return q.Queue.NextComplete(ctx, lanes, after, last, limit)
+	})
+}
+
+func (q queue) Read(ctx context.Context, listed []*outboxtable.Row) ([]*outboxtable.Row, error) {
+	return call(ctx, q.p, reads, "read-rows", func(ctx context.Context) ([]*outboxtable.Row, error) { return q.Queue.Read(ctx, listed) })
+}
+
+func (q queue) Settle(ctx context.Context, settled []outboxtable.Settled, keep bool) (int, error) {
+	what, request := "settle", make([]outboxtable.Settled, len(settled)) // a copy, because it may be late
 	for i, s := range settled {
 		what += fmt.Sprintf(" %s (sent %v, dead %v)", s.Message.ID, s.Sent, s.Dead)
 		row := *s.Row
@@ -119,6 +122,48 @@ func (q queue) Settle(ctx context.Context, settled []outbox.Settled, keep bool) 
 
 func (q queue) Clean(ctx context.Context, keep time.Duration, limit int) (int, bool, error) {
 	return call2(ctx, q.p, writes, "clean-rows", func(ctx context.Context) (int, bool, error) { return q.Queue.Clean(ctx, keep, limit) })
+}
+
+func (q queue) Stats(ctx context.Context) (outboxtable.Stats, error) {
+	return call(ctx, q.p, reads, "count-rows", func(ctx context.Context) (outboxtable.Stats, error) {
+		return q.Queue.Stats(ctx)
+	})
+}
+
+func (q queue) StatsUpTo(ctx context.Context, limit int) (outboxtable.Stats, error) {
+	return call(ctx, q.p, reads, "count-rows", func(ctx context.Context) (outboxtable.Stats, error) {
+		return q.Queue.StatsUpTo(ctx, limit)
+	})
+}
+
+func (q queue) Rows(ctx context.Context, f outboxtable.Filter) iter.Seq2[*outboxtable.Row, error] {
+	return list(ctx, q.p, reads, "show-rows", func(ctx context.Context) iter.Seq2[*outboxtable.Row, error] {
+		return q.Queue.Rows(ctx, f)
+	})
+}
+
+func (q queue) Heads(ctx context.Context, f outboxtable.Filter) iter.Seq2[*outboxtable.Row, error] {
+	return list(ctx, q.p, reads, "show-rows", func(ctx context.Context) iter.Seq2[*outboxtable.Row, error] {
+		return q.Queue.Heads(ctx, f)
+	})
+}
+
+func (q queue) Retry(ctx context.Context, position int64, version yekbar.Version, by yekbar.Actor) error {
+	return do(ctx, q.p, transactions, fmt.Sprint("retry-row ", position), func(ctx context.Context) error {
+		return q.Queue.Retry(ctx, position, version, by)
+	})
+}
+
+func (q queue) Discard(ctx context.Context, position int64, version yekbar.Version, by yekbar.Actor) error {
+	return do(ctx, q.p, transactions, fmt.Sprint("discard-row ", position), func(ctx context.Context) error {
+		return q.Queue.Discard(ctx, position, version, by)
+	})
+}
+
+func (q queue) Restore(ctx context.Context, id string, by yekbar.Actor) error {
+	return do(ctx, q.p, transactions, "restore-row "+id, func(ctx context.Context) error {
+		return q.Queue.Restore(ctx, id, by)
+	})
 }
 
 // A publisher is a destination of the relay.

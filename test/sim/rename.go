@@ -15,7 +15,7 @@ import (
 // heardFor is how long a worker's row of minutes shows that it runs.
 const heardFor = 4*minutes.Every - time.Second
 
-func (s store) Register(ctx context.Context, r yekbar.Registration) error {
+func (s store) Register(ctx context.Context, r storage.Registration) error {
 	return s.inTurn(ctx, writes, "register "+r.Consumer, func(ctx context.Context) error {
 		err := s.Database.Register(ctx, r)
 		s.p.locked(func() {

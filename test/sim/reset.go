@@ -12,7 +12,7 @@ func (w *world) startAfresh(t *testing.T) {
 	w.runBriefly("")
 	w.acknowledgeByHand(2)
 
-	yekbartest.Reset(t, w.orders.db.Store)
+	yekbartest.Reset(t, w.orders.db.Backend)
 	w.locked(func() {
 		w.log("*** the tables are reset")
 		w.memory = memory{}

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 )
 
 var (
@@ -50,7 +50,7 @@ func Run(t *testing.T, n uint64, open func(links bool) *Database) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	if *exact {
 		debug.SetGCPercent(-1) // a collection would reorder goroutines
-		memstore.New()         // the first use of crypto/rand sets a timer
+		memtest.New()          // the first use of crypto/rand sets a timer
 	}
 	// A push.Publisher logs a hanging Send to the default logger. Such lines would look like failures.
 	defer slog.SetDefault(slog.Default())

@@ -47,7 +47,7 @@ func (w *world) competesWithTimeouts(it *item) bool {
 	return madeSlow && timeouts
 }
 
-// Pool implements abilities.PoolStore. The limit binds only the workers' turns, not other calls.
+// Pool returns a limit that binds only the workers' turns, not other calls.
 func (s store) Pool() (any, int) { return s.p, s.p.connections }
 
 func (it *item) isForeign(m *yekbar.Message) bool {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 )
 
 // An MQTT server takes acknowledgements in order, and has a window. The worker parks the messages
@@ -49,7 +48,7 @@ func (p *process) ordersSource() broker.Source {
 
 func (s store) EndStandIn(ctx context.Context, standInID string, own yekbar.Claim, conflict func(yekbar.Claimed) error) error {
 	return do(ctx, s.p, writes, "end the stand-in of "+bare(own.MessageID), func(ctx context.Context) error {
-		err := s.Store.(abilities.ParkingStore).EndStandIn(ctx, standInID, own, conflict)
+		err := s.Database.EndStandIn(ctx, standInID, own, conflict)
 		if err == nil {
 			s.p.locked(func() { s.p.occurred("a stand-in is ended") })
 		}

@@ -8,12 +8,13 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func TestAStoreWithoutSQLIsExamined(t *testing.T) {
-	store := memstore.New()
-	if err := store.Register(t.Context(), yekbar.Registration{Consumer: "stock"}); err != nil {
+	store := memtest.New()
+	if err := store.Register(t.Context(), storage.Registration{Consumer: "stock"}); err != nil {
 		t.Fatal(err)
 	}
 	findings, _ := Examine(t.Context(), Patient{Store: store}).Split()
@@ -21,8 +22,8 @@ func TestAStoreWithoutSQLIsExamined(t *testing.T) {
 	for _, f := range findings {
 		checks = append(checks, f.Check)
 	}
-	if strings.Join(checks, " ") != "outbox consumers" || findings.Worst() != OK {
-		t.Errorf("got %+v; want the outbox and the consumers to be ok", findings)
+	if strings.Join(checks, " ") != "tables outbox consumers" || findings.Worst() != OK {
+		t.Errorf("got %+v; want the tables, the outbox and the consumers to be ok", findings)
 	}
 }
 

@@ -8,10 +8,10 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/operator/dbadmin"
 	"github.com/yekbar-go/yekbar/internal/sql/dbserver"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -32,9 +32,15 @@ type Patient struct {
 // Examine runs all checks. It never fails: if a question can't be answered, that is
 // a finding too.
 func Examine(ctx context.Context, p Patient) Findings {
-	can := abilities.Of(p.Store)
-	db, hasSQL := dbadmin.Of(can.SQL)
-	e := &examination{Patient: p, DB: db, can: can, ctx: ctx}
+	backend, err := storage.Of(p.Store)
+	if err != nil {
+		e := &examination{Patient: p, ctx: ctx}
+		e.failed("store", err)
+		return e.findings
+	}
+
+	db, hasSQL := dbadmin.Of(storage.SQLOf(backend))
+	e := &examination{Patient: p, DB: db, backend: backend, ctx: ctx}
 	switch {
 	case !hasSQL:
 		e.store()
@@ -91,7 +97,7 @@ type examination struct {
 	Patient
 	dbadmin.DB // zero for a store without SQL
 
-	can       *abilities.Set
+	backend   storage.Backend
 	ctx       context.Context
 	findings  Findings
 	damaged   bool          // tables has found that the tables differ from their version

@@ -4,10 +4,8 @@ import (
 	"database/sql"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/text/words"
-	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -20,15 +18,9 @@ const (
 	oldRowVersions = 100_000
 )
 
-// outbox checks whether messages of the outbox are sent, if the store has an
-// outbox.
+// outbox checks whether messages of the outbox are sent.
 func (e *examination) outbox() {
-	b, ok := yekbar.Find[outbox.Backend](e.Store)
-	if !ok {
-		e.skipped("outbox", "", "the store shows no outbox")
-		return
-	}
-	s, err := operate.CountOutbox(e.ctx, b.OutboxQueue(), operate.StatusOptions{Exact: e.Exact}.OutboxLimit())
+	s, err := operate.CountOutbox(e.ctx, e.backend.OutboxQueue(), operate.StatusOptions{Exact: e.Exact}.OutboxLimit())
 	if err != nil {
 		e.unreadable("outbox", err)
 		return

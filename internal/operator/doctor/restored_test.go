@@ -11,8 +11,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
@@ -59,7 +60,7 @@ func TestARestoredDatabaseIsNoticed(t *testing.T) {
 		"renamed":                 {0, 0, nil, Warning, "was renamed"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := memstore.New()
+			s := memtest.New()
 			consumer, err := yekbar.NewConsumer("c", s, func(context.Context, *memstore.Tx, *yekbar.Message) error { return nil }, yekbar.Config{Scope: c.scope})
 			if err != nil {
 				t.Fatal(err)
@@ -80,7 +81,7 @@ func TestARestoredDatabaseIsNoticed(t *testing.T) {
 				}
 			}
 			e := &examination{}
-			e.restored(&Broker{Consumer: "c", Compared: Compare(t.Context(), "c", acknowledged{n: 5}, abilities.Of(s))})
+			e.restored(&Broker{Consumer: "c", Compared: Compare(t.Context(), "c", acknowledged{n: 5}, whole.Backend(s))})
 			if f := e.findings[0]; f.Level != c.want || !strings.Contains(f.Text, c.text) {
 				t.Errorf("%+v, want %s and %q", f, c.want, c.text)
 			}

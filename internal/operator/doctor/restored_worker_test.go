@@ -12,14 +12,15 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
-	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
 // A lateStore has not saved the positions yet, as within two seconds of a message.
-type lateStore struct{ *memstore.Store }
+type lateStore struct{ *memtest.Store }
 
 func (lateStore) SavePositions(context.Context, string, map[string]string) error { return nil }
 
@@ -67,7 +68,7 @@ func TestDoctorSeesNoRestoreWhereAWorkerSeesNone(t *testing.T) {
 		"a wrapper changes the ID": {second: "ORDER-2", wrapped: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := memstore.New()
+			s := memtest.New()
 			b := membroker.New(membroker.Config{Capabilities: membroker.Typical()})
 			for _, id := range []string{"order-1", c.second, "order-3"} {
 				must.Succeed(t, b.Publisher().Publish(t.Context(), []*yekbar.Message{{Topic: "orders", ID: id}}))
@@ -86,7 +87,7 @@ func TestDoctorSeesNoRestoreWhereAWorkerSeesNone(t *testing.T) {
 			}
 
 			e := &examination{}
-			e.restored(&Broker{Consumer: "c", Compared: Compare(t.Context(), "c", b.Source("orders"), abilities.Of(s))})
+			e.restored(&Broker{Consumer: "c", Compared: Compare(t.Context(), "c", b.Source("orders"), whole.Backend(s))})
 			if f := e.findings[0]; f.Level == Problem || f.Level == Warning {
 				t.Errorf("%s: %+v", name, f)
 			}

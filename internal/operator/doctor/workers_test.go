@@ -5,13 +5,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 func TestUnhealthyWorkersAreReported(t *testing.T) {
-	store, now := memstore.New(), time.Now()
+	store, now := memtest.New(), time.Now()
 	row := func(consumer, id, state string, age time.Duration, problems ...string) storage.WorkerMinute {
 		seen := now.Add(-age)
 		return storage.WorkerMinute{Width: minutes.Wide, Minute: seen.Truncate(minutes.Wide), SeenAt: seen, Consumer: consumer, Worker: id, Host: "h", State: state, Problems: problems}

@@ -12,7 +12,10 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/lookup"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
@@ -20,14 +23,14 @@ import (
 // A storyShop writes claims and links by hand.
 type storyShop struct {
 	*testing.T
-	store *memstore.Store
+	store *memtest.Store
 	box   *outbox.Outbox[*memstore.Tx]
 }
 
 var onCall = yekbar.Actor{Name: "ada", Reason: "repaired"}
 
 func newStoryShop(t *testing.T, links bool) *storyShop {
-	s := &storyShop{T: t, store: memstore.NewWith(memstore.Config{Links: links})}
+	s := &storyShop{T: t, store: memtest.NewWith(memstore.Config{Links: links})}
 	var err error
 	s.box, err = outbox.New(s.store, outbox.Config{})
 	must.Succeed(s, err)
@@ -61,7 +64,7 @@ func (s *storyShop) bury(consumer, key, reason, source, id string) {
 	_, err := s.store.Hold(s.Context(), &yekbar.HeldMessage{
 		Consumer: consumer, MessageID: key, State: yekbar.StateDead, Reason: reason, Attempts: 3, Errors: []string{"timeout", "no stock", "no stock"},
 		Message: yekbar.Message{Source: source, ID: id},
-	})
+	}, storage.AnyVersion)
 	must.Succeed(s, err)
 }
 
@@ -106,8 +109,8 @@ func TestAStoryWithoutLinksHasEachClaimOfTheID(t *testing.T) {
 	s.apply("scoped", "orders|/shop 77")
 	s.apply("scoped", "orders|/store 7")
 	s.bury("dead", "/shop 7", yekbar.ReasonAttempts, "/shop", "7")
-	s.bury("bare", yekbar.HeldID([]byte("p")), yekbar.ReasonConflict, "/shop", "7")
-	must.Succeed(s, s.store.Register(t.Context(), yekbar.Registration{Consumer: "failing"}))
+	s.bury("bare", messageids.Held([]byte("p")), yekbar.ReasonConflict, "/shop", "7")
+	must.Succeed(s, s.store.Register(t.Context(), storage.Registration{Consumer: "failing"}))
 	_, err := s.store.AddFailure(t.Context(), "failing", "tenant|/shop 7", "timeout")
 	must.Succeed(s, err)
 	shop := []string{
@@ -121,7 +124,7 @@ func TestAStoryWithoutLinksHasEachClaimOfTheID(t *testing.T) {
 	s.want(s.story("7"), append(shop, "scoped [orders|/store 7] applied*")...)
 	s.want(s.story("/shop 7"), shop...)
 	s.want(s.story("%37"), append(shop, "scoped [orders|/store 7] applied*")...)
-	s.want(s.story(yekbar.HeldID([]byte("p"))), shop...)
+	s.want(s.story(messageids.Held([]byte("p"))), shop...)
 	for _, id := range []string{"8", "", " ", "\xff", "a\x00"} {
 		if story := s.story(id); len(story.Steps) > 0 || story.Incomplete != nil || story.Linked {
 			t.Errorf("the story of %q is %+v, want a complete one without steps", id, story)
@@ -133,20 +136,20 @@ func TestAStoryKeepsWhatPeopleErased(t *testing.T) {
 	s, ctx := newStoryShop(t, true), t.Context()
 	s.apply("checkout", "r-1", "orders /shop 7", "mails /shop 8")
 	s.bury("old", "/shop 7", yekbar.ReasonAttempts, "/shop", "7")
-	must.Succeed(s, s.store.Replay(ctx, "old", "/shop 7", nil, onCall))
+	must.Succeed(s, s.store.Replay(ctx, "old", "/shop 7", storage.AnyVersion, nil, onCall))
 	s.store.Later(time.Second)
 	_, err := s.store.Attempt(ctx, []yekbar.Claim{{Consumer: "old", MessageID: "/shop 7", FromParked: true}}, func(ctx context.Context, tx *memstore.Tx, _ []int) error {
 		return s.box.Add(yekbar.WithCause(ctx, yekbar.Cause{Consumer: "old", Message: &yekbar.Message{}, MessageID: "/shop 7"}), tx, &yekbar.Message{Topic: "stock", ID: "9"})
 	})
 	must.Succeed(s, err)
-	must.Succeed(s, s.store.Register(ctx, yekbar.Registration{Consumer: "renamed", FormerNames: []string{"old"}}))
+	must.Succeed(s, s.store.Register(ctx, storage.Registration{Consumer: "renamed", FormerNames: []string{"old"}}))
 	s.bury("discards", "/shop 7", yekbar.ReasonPermanent, "/shop", "7")
-	must.Succeed(s, s.store.Discard(ctx, "discards", "/shop 7", onCall))
+	must.Succeed(s, s.store.Discard(ctx, "discards", "/shop 7", storage.AnyVersion, onCall))
 	s.apply("forgets", "/shop 6")
 	s.apply("forgets", "/shop 7")
 	must.Succeed(s, s.store.Forget(ctx, "forgets", "/shop 7", onCall))
 	must.Succeed(s, s.store.Forget(ctx, "checkout", "r-1", onCall))
-	must.Succeed(s, s.store.OutboxQueue().(outbox.OperatorQueue).Discard(ctx, 2, onCall))
+	must.Succeed(s, s.store.OutboxQueue().Discard(ctx, 2, storage.AnyVersion, onCall))
 
 	story := s.story("7")
 	s.want(story,
@@ -190,12 +193,6 @@ func TestAStorySaysWhereItMayHaveMissedAClaim(t *testing.T) {
 	o.Thorough = true
 	if got, err := o.Claims(t.Context(), "mixed", "7"); err != nil || got.MessageID != "m-1800x 7" {
 		t.Errorf("a thorough search returned %+v, %v", got, err)
-	}
-
-	story = s.storyOf(struct{ yekbar.OperatorStore }{s.store}, "m-0001", lookup.StoryOptions{})
-	s.want(story, "mixed [m-0001] applied*")
-	if len(story.Incomplete) != 2 {
-		t.Errorf("over a store that can't jump, Incomplete is %q, want all consumers", story.Incomplete)
 	}
 }
 

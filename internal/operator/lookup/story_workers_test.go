@@ -21,6 +21,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/operator/lookup"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -92,7 +93,7 @@ func TestAStoryFromTheRequestToTheCharge(t *testing.T) {
 		repaired.Store(true)
 		must.Succeed(s, s.store.SetPaused(ctx, "invoices", true, onCall))
 		wait.For(ctx, time.Minute)
-		must.Succeed(s, s.store.Replay(ctx, "stock", "checkout order-1", nil, onCall))
+		must.Succeed(s, s.store.Replay(ctx, "stock", "checkout order-1", storage.AnyVersion, nil, onCall))
 		wait.For(ctx, 5*time.Minute)
 		story := s.story("order-1")
 		s.want(story,

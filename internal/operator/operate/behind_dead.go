@@ -6,7 +6,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 // This file counts the messages that wait behind a dead letter of their ordering key. They move only
@@ -57,7 +57,7 @@ func (o *Operator) countBehindDead(ctx context.Context, c *Consumer, limit int) 
 	eachOrdered := func(state yekbar.State, share keyShare, take func(key uint64, position int64)) error {
 		filter := yekbar.HeldFilter{Consumer: c.Name, State: state, Limit: limit}
 		read := 0
-		for h, err := range o.survey.Heads(ctx, storage.HeadFilter{HeldFilter: filter, NoErrors: true}) {
+		for h, err := range o.store.Heads(ctx, storage.HeadFilter{HeldFilter: filter, NoErrors: true}) {
 			if err != nil {
 				return err
 			}
@@ -93,16 +93,15 @@ func (o *Operator) countBehindDead(ctx context.Context, c *Consumer, limit int) 
 
 // countOutbox is CountOutbox with OutboxStats.BehindDead. For that figure it reads at most sample dead
 // rows and sample waiting ones. A sample of 0 is all of them.
-func (o *Operator) countOutbox(ctx context.Context, q outbox.Queue, limit int64, sample int) (OutboxStats, error) {
+func (o *Operator) countOutbox(ctx context.Context, q outboxtable.Queue, limit int64, sample int) (OutboxStats, error) {
 	s, err := CountOutbox(ctx, q, limit)
-	survey, canList := q.(outbox.SurveyQueue)
-	if err != nil || !canList || s.Dead == 0 || s.HeldKeys == 0 {
+	if err != nil || s.Dead == 0 || s.HeldKeys == 0 {
 		return s, err
 	}
 
-	eachWithKey := func(state outbox.State, share keyShare, take func(key uint64, row *outbox.Row)) error {
+	eachWithKey := func(state outboxtable.State, share keyShare, take func(key uint64, row *outboxtable.Row)) error {
 		read := 0
-		for row, err := range survey.Heads(ctx, outbox.Filter{State: state, Limit: sample}) {
+		for row, err := range q.Heads(ctx, outboxtable.Filter{State: state, Limit: sample}) {
 			if err != nil {
 				return err
 			}
@@ -117,14 +116,14 @@ func (o *Operator) countOutbox(ctx context.Context, q outbox.Queue, limit int64,
 
 	for share := range o.sharesOfDead(s.Dead, sample) {
 		dead := deadKeys{}
-		if err := eachWithKey(outbox.Dead, share, func(key uint64, row *outbox.Row) { dead.add(key, row.Position) }); err != nil {
+		if err := eachWithKey(outboxtable.Dead, share, func(key uint64, row *outboxtable.Row) { dead.add(key, row.Position) }); err != nil {
 			return s, err
 		}
 		if len(dead) == 0 {
 			continue
 		}
 
-		err := eachWithKey(outbox.Waiting, share, func(key uint64, row *outbox.Row) {
+		err := eachWithKey(outboxtable.Waiting, share, func(key uint64, row *outboxtable.Row) {
 			switch {
 			case !dead.isBehind(key, row.Position):
 			case row.Attempts > 0:

@@ -12,20 +12,20 @@ import (
 // IsCopy reports whether effects and relays are paused because the database is a copy. After an
 // error it is false: doctor reports tables that can't be read.
 func (o *Operator) IsCopy(ctx context.Context) bool {
-	isCopy, _ := recovery.IsCopy(ctx, o.can.Copies)
+	isCopy, _ := o.store.IsCopy(ctx)
 	return isCopy
 }
 
 // AcceptCopy ends the pause of a copy, and reports whether there was one.
 func (o *Operator) AcceptCopy(ctx context.Context) (wasCopy bool, err error) {
-	wasCopy, err = recovery.IsCopy(ctx, o.can.Copies)
+	wasCopy, err = o.store.IsCopy(ctx)
 	if errors.Is(err, yekbar.ErrSchema) {
 		return false, nil // incomplete tables must not keep a command from its other work
 	}
 	if err != nil || !wasCopy {
 		return false, err
 	}
-	return true, o.can.Copies.AcceptCopy(ctx)
+	return true, o.store.AcceptCopy(ctx)
 }
 
 // showCopy marks the effects of a copy as paused. That pause is not stored, so the result is only

@@ -16,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
@@ -58,7 +59,7 @@ func (s *shop) put(all ...stored) {
 			_, err := s.mem.Hold(ctx, &yekbar.HeldMessage{
 				Consumer: m.consumer, MessageID: messageids.Key(scope, source, id), State: yekbar.StateDead, Reason: yekbar.ReasonAttempts,
 				Message: m.Message, Fingerprint: m.Fingerprint(),
-			})
+			}, storage.AnyVersion)
 			must.Succeed(s.t, err)
 		}
 	}
@@ -137,7 +138,7 @@ func TestEraseWarnsOfAConsumerWhoseIDItCannotKnow(t *testing.T) {
 	for warnings, received := range []stored{order.deadIn("c", "own"), order.appliedIn("c", "own")} {
 		s, ctx := newShop(t), t.Context()
 		s.put(order, received)
-		must.Succeed(s.t, settings.Change(ctx, s.mem, "c", func(c *settings.Settings, _ time.Time) { c.Scope, c.OwnID = settings.NoScope, true }))
+		must.Succeed(s.t, s.mem.ChangeSettings(ctx, "c", func(c *settings.Settings, _ time.Time) { c.Scope, c.OwnID = settings.NoScope, true }))
 		plan, err := s.PlanErase(ctx, EraseOptions{Query: erasure.Query{ID: "17"}, Force: true})
 		must.Succeed(s.t, err)
 		if r, err := plan.Preview(ctx, ada); err != nil || len(r.Warnings) != warnings {

@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func TestEraseReportsAMessageThatWasRestoredMeanwhile(t *testing.T) {
@@ -25,7 +26,7 @@ func TestEraseReportsAMessageThatWasRestoredMeanwhile(t *testing.T) {
 func TestEraseBeginsWithTheLastMessageOfAKey(t *testing.T) {
 	s, ctx := newShop(t), t.Context()
 	for _, m := range [][2]string{{"c", "first"}, {"c", "second"}, {"charge", "of another consumer"}} {
-		_, err := s.mem.Hold(ctx, &yekbar.HeldMessage{Consumer: m[0], MessageID: m[1], State: yekbar.StateParked, Ordered: true, Message: yekbar.Message{OrderingKey: "ann"}})
+		_, err := s.mem.Hold(ctx, &yekbar.HeldMessage{Consumer: m[0], MessageID: m[1], State: yekbar.StateParked, Ordered: true, Message: yekbar.Message{OrderingKey: "ann"}}, storage.AnyVersion)
 		must.Succeed(s.t, err)
 	}
 	plan, err := s.PlanErase(ctx, EraseOptions{Query: erasure.Query{Key: "ann"}, Consumer: "c", Force: true})
@@ -41,10 +42,10 @@ func TestEraseTakesALargeKeyInParts(t *testing.T) {
 	s.pageSize = 1
 	const n = 3*tracePages + 1
 	for i := range n {
-		_, err := s.mem.Hold(ctx, &yekbar.HeldMessage{Consumer: "c", MessageID: fmt.Sprint(i), State: yekbar.StateParked, Ordered: true, Message: yekbar.Message{OrderingKey: "ann"}})
+		_, err := s.mem.Hold(ctx, &yekbar.HeldMessage{Consumer: "c", MessageID: fmt.Sprint(i), State: yekbar.StateParked, Ordered: true, Message: yekbar.Message{OrderingKey: "ann"}}, storage.AnyVersion)
 		must.Succeed(t, err)
 	}
-	must.Succeed(t, s.mem.Discard(ctx, "c", "0", ada))
+	must.Succeed(t, s.mem.Discard(ctx, "c", "0", storage.AnyVersion, ada))
 	must.Succeed(t, s.mem.Restore(ctx, "c", "0", ada))
 
 	options := EraseOptions{Query: erasure.Query{Key: "ann"}}

@@ -122,7 +122,7 @@ func newFailure(h *storage.Head, state yekbar.State) Failure {
 // in another goroutine, but one call at a time, and only until eachFailure returns.
 func (o *Operator) eachFailure(ctx context.Context, f storage.HeadFilter, take func(*storage.Head)) error {
 	if f.State == Discarded {
-		all, err := o.survey.Discarded(ctx, f.Consumer, f.Limit)
+		all, err := o.store.Discarded(ctx, f.Consumer, f.Limit)
 		for _, h := range all {
 			take(h)
 		}
@@ -155,7 +155,7 @@ func (o *Operator) eachFailure(ctx context.Context, f storage.HeadFilter, take f
 		}
 	}()
 
-	for h, err := range o.survey.Heads(ctx, f) {
+	for h, err := range o.store.Heads(ctx, f) {
 		if err != nil {
 			return err
 		}

@@ -115,7 +115,7 @@ func (o *Operator) mergeHeld(ctx context.Context, consumer string, list *HeldLis
 	}
 
 	newestFirst := func(m Held, position int64) int { return cmp.Compare(position, m.Position) }
-	for h, err := range o.survey.Heads(ctx, storage.HeadFilter{HeldFilter: held}) {
+	for h, err := range o.store.Heads(ctx, storage.HeadFilter{HeldFilter: held}) {
 		if err != nil {
 			return err
 		}

@@ -90,7 +90,7 @@ func (o *Operator) held(ctx context.Context, state yekbar.State, consumer, text 
 	if missing == nil || state == "" {
 		return h, err
 	}
-	strays, err := o.can.Trail().Strays(ctx, consumer, lookup.MaxStrays)
+	strays, err := o.store.Trail().Strays(ctx, consumer, lookup.MaxStrays)
 	if err != nil {
 		return nil, err
 	}

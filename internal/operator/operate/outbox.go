@@ -2,13 +2,12 @@ package operate
 
 import (
 	"context"
-	"fmt"
 	"math"
 	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 // An OutboxFilter selects messages of the outbox.
@@ -29,28 +28,28 @@ type OutboxList struct {
 
 // Outgoing is a message of the outbox, without its payload.
 type Outgoing struct {
-	Position     int64        `json:"position"`
-	ID           string       `json:"id"`
-	Source       string       `json:"source"`
-	Type         string       `json:"type"`
-	Topic        string       `json:"topic"`
-	OrderingKey  string       `json:"ordering_key"`
-	State        outbox.State `json:"state"`
-	Held         bool         `json:"held"`
-	Attempts     int          `json:"attempts"`
-	Errors       []string     `json:"errors"`
-	ErrorStamps  []ErrorStamp `json:"error_stamps"`
-	AddedAt      Time         `json:"added_at"`
-	DueAt        Time         `json:"due_at"`
-	SentAt       Time         `json:"sent_at"`
-	PayloadBytes int          `json:"payload_bytes"`
+	Position     int64             `json:"position"`
+	ID           string            `json:"id"`
+	Source       string            `json:"source"`
+	Type         string            `json:"type"`
+	Topic        string            `json:"topic"`
+	OrderingKey  string            `json:"ordering_key"`
+	State        outboxtable.State `json:"state"`
+	Held         bool              `json:"held"`
+	Attempts     int               `json:"attempts"`
+	Errors       []string          `json:"errors"`
+	ErrorStamps  []ErrorStamp      `json:"error_stamps"`
+	AddedAt      Time              `json:"added_at"`
+	DueAt        Time              `json:"due_at"`
+	SentAt       Time              `json:"sent_at"`
+	PayloadBytes int               `json:"payload_bytes"`
 
 	ClaimID      string   `json:"-"` // the ID under which a consumer will claim it
 	LastError    string   `json:"-"`
 	StoredErrors []string `json:"-"`
 }
 
-func newOutgoing(r *outbox.Row) Outgoing {
+func newOutgoing(r *outboxtable.Row) Outgoing {
 	m := &r.Message
 	texts, stamps := unstampAll(r.Errors)
 	return Outgoing{
@@ -67,30 +66,21 @@ func (o *Operator) OutboxList(ctx context.Context, f OutboxFilter) (OutboxList, 
 	if err := checkPage(f.After, f.Limit); err != nil {
 		return list, err
 	}
-	q, err := o.outboxOperator()
-	if err != nil {
-		return list, err
-	}
-	state := outbox.State(f.State)
-	if !slices.Contains([]outbox.State{"", outbox.Waiting, outbox.Scheduled, outbox.Sent, outbox.Dead}, state) {
+	q := o.store.OutboxQueue()
+	state := outboxtable.State(f.State)
+	if !slices.Contains([]outboxtable.State{"", outboxtable.Waiting, outboxtable.Scheduled, outboxtable.Sent, outboxtable.Dead}, state) {
 		return list, Refused("--state is %q; the states are waiting, scheduled, sent, dead", f.State)
 	}
-	rows := q.Rows
-	survey, heads := q.(outbox.SurveyQueue)
-	if heads {
-		rows = survey.Heads
-	}
-	for r, err := range rows(ctx, outbox.Filter{Topic: f.Topic, OrderingKey: f.Key, State: state, After: f.After, Limit: f.Limit + 1}) {
+	for r, err := range q.Heads(ctx, outboxtable.Filter{Topic: f.Topic, OrderingKey: f.Key, State: state, After: f.After, Limit: f.Limit + 1}) {
 		if err != nil {
 			return list, err
 		}
 		m := newOutgoing(r)
-		if heads {
-			m.PayloadBytes = r.Size
-		}
+		m.PayloadBytes = r.Size
 		list.Messages = append(list.Messages, m)
 	}
 	list.Messages, list.Next = page(list.Messages, f.Limit, func(m Outgoing) int64 { return m.Position })
+	var err error
 	list.Now, err = o.Now(ctx)
 	return list, err
 }
@@ -109,10 +99,7 @@ type OutgoingDetails struct {
 
 // OutboxShow returns the message at a position of the outbox.
 func (o *Operator) OutboxShow(ctx context.Context, position int64) (*OutgoingDetails, error) {
-	q, err := o.outboxOperator()
-	if err != nil {
-		return nil, err
-	}
+	q := o.store.OutboxQueue()
 	r, err := outboxRow(ctx, q, position)
 	if err != nil {
 		return nil, err
@@ -122,7 +109,7 @@ func (o *Operator) OutboxShow(ctx context.Context, position int64) (*OutgoingDet
 	return &OutgoingDetails{newOutgoing(r), m.Subject, Time{m.Time}, newHeaders(m.Header), m.Payload, m, now}, err
 }
 
-// OutboxStats has the numbers of outbox.Stats.
+// OutboxStats has the numbers of outboxtable.Stats.
 type OutboxStats struct {
 	Waiting   int64   `json:"waiting"`
 	Retrying  int64   `json:"retrying"`
@@ -147,19 +134,15 @@ func (s OutboxStats) Stuck() bool { return s.Waiting > 0 && s.Relays == 0 }
 
 // OutboxStats counts the messages of the outbox, and the relays that run.
 func (o *Operator) OutboxStats(ctx context.Context) (OutboxStats, error) {
-	q, err := outboxQueue[outbox.Queue](o, "has no queue")
-	if err != nil {
-		return OutboxStats{}, err
-	}
-	return o.countOutbox(ctx, q, 0, 0)
+	return o.countOutbox(ctx, o.store.OutboxQueue(), 0, 0)
 }
 
-// CountOutbox stops each count at limit, if the queue can. A limit of 0 is none.
-func CountOutbox(ctx context.Context, q outbox.Queue, limit int64) (OutboxStats, error) {
-	var s outbox.Stats
+// CountOutbox stops each count at limit. A limit of 0 is none.
+func CountOutbox(ctx context.Context, q outboxtable.Queue, limit int64) (OutboxStats, error) {
+	var s outboxtable.Stats
 	var err error
-	if survey, ok := q.(outbox.SurveyQueue); ok && limit > 0 {
-		s, err = survey.StatsUpTo(ctx, int(limit)+1)
+	if limit > 0 {
+		s, err = q.StatsUpTo(ctx, int(limit)+1)
 	} else {
 		s, err = q.Stats(ctx)
 		limit = math.MaxInt64
@@ -177,28 +160,9 @@ func CountOutbox(ctx context.Context, q outbox.Queue, limit int64) (OutboxStats,
 	}, err
 }
 
-var errNoOutbox = fmt.Errorf("%w: this store has no outbox", yekbar.ErrUnsupported)
-
-// outboxQueue returns the outbox's queue as a Q. lacks says what it can't do if it is
-// none.
-func outboxQueue[Q any](o *Operator, lacks string) (q Q, err error) {
-	if o.box == nil {
-		return q, errNoOutbox
-	}
-	q, ok := o.box.OutboxQueue().(Q)
-	if !ok {
-		err = fmt.Errorf("%w: this store's outbox %s", yekbar.ErrUnsupported, lacks)
-	}
-	return q, err
-}
-
-func (o *Operator) outboxOperator() (outbox.OperatorQueue, error) {
-	return outboxQueue[outbox.OperatorQueue](o, "doesn't support operators")
-}
-
 // outboxRow returns the message at a position, or ErrNotFound.
-func outboxRow(ctx context.Context, q outbox.OperatorQueue, position int64) (*outbox.Row, error) {
-	for r, err := range q.Rows(ctx, outbox.Filter{After: position - 1, Limit: 1}) {
+func outboxRow(ctx context.Context, q outboxtable.Queue, position int64) (*outboxtable.Row, error) {
+	for r, err := range q.Rows(ctx, outboxtable.Filter{After: position - 1, Limit: 1}) {
 		if err != nil || r.Position == position {
 			return r, err
 		}

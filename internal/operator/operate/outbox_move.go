@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/records/destinations"
 	"github.com/yekbar-go/yekbar/internal/text/words"
@@ -24,11 +23,7 @@ type Move struct {
 // PlanOutboxMove gives the outbox the destinations of a relay that was refused. refusal is the
 // number in that relay's error.
 func (o *Operator) PlanOutboxMove(ctx context.Context, refusal int64) (*Plan[Move], error) {
-	store, err := abilities.Need(o.can.Destinations)
-	if err != nil {
-		return nil, err
-	}
-	refused, to, err := destinations.FindRefusal(ctx, store, refusal)
+	refused, to, err := destinations.FindRefusal(ctx, o.store, refusal)
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +37,7 @@ func (o *Operator) PlanOutboxMove(ctx context.Context, refusal int64) (*Plan[Mov
 		return nil
 	}
 	plan := NewPlan(m, preview, func(ctx context.Context, _ *Move, by yekbar.Actor) error {
-		return destinations.Move(ctx, store, to, by)
+		return destinations.Move(ctx, o.store, to, by)
 	})
 
 	plan.Warnings = []string{"all messages of this outbox then go to that relay's destinations, also those that wait, and those of any other service with these tables"}

@@ -12,7 +12,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -23,28 +25,28 @@ var ada = yekbar.Actor{Name: "ada", Reason: "a test"}
 type shop struct {
 	*Operator
 	t   *testing.T
-	mem *memstore.Store
+	mem *memtest.Store
 }
 
 func newShop(t *testing.T) *shop {
 	t.Helper()
-	ctx, mem := t.Context(), memstore.New()
+	ctx, mem := t.Context(), memtest.New()
 	o, err := New(mem)
 	s := &shop{o, t, mem}
 	must.Succeed(s.t, err)
-	must.Succeed(s.t, mem.Register(ctx, yekbar.Registration{Consumer: "c", Subscription: "s"}))
-	must.Succeed(s.t, mem.Register(ctx, yekbar.Registration{Consumer: "charge", Subscription: effect.Subscription}))
+	must.Succeed(s.t, mem.Register(ctx, storage.Registration{Consumer: "c", Subscription: "s"}))
+	must.Succeed(s.t, mem.Register(ctx, storage.Registration{Consumer: "charge", Subscription: effect.Subscription}))
 	s.hold("c", "dead", yekbar.StateDead, yekbar.ReasonAttempts)
 	s.hold("c", "parked", yekbar.StateParked, yekbar.ReasonDelayed)
 	s.hold("charge", "unknown", yekbar.StateDead, yekbar.ReasonUnknown)
 	s.hold("c", "discarded", yekbar.StateDead, yekbar.ReasonAttempts)
-	must.Succeed(s.t, mem.Discard(ctx, "c", "discarded", ada))
+	must.Succeed(s.t, mem.Discard(ctx, "c", "discarded", storage.AnyVersion, ada))
 	return s
 }
 
 func (s *shop) hold(consumer, id string, state yekbar.State, reason string) {
 	s.t.Helper()
-	_, err := s.mem.Hold(s.t.Context(), &yekbar.HeldMessage{Consumer: consumer, MessageID: id, State: state, Reason: reason, Message: yekbar.Message{ID: id}})
+	_, err := s.mem.Hold(s.t.Context(), &yekbar.HeldMessage{Consumer: consumer, MessageID: id, State: state, Reason: reason, Message: yekbar.Message{ID: id}}, storage.AnyVersion)
 	must.Succeed(s.t, err)
 }
 
@@ -108,7 +110,7 @@ func TestForgetLooksAgain(t *testing.T) {
 func TestAgainLooksAgain(t *testing.T) {
 	s, ctx := newShop(t), t.Context()
 	s.hold("charge", "late", yekbar.StateParked, yekbar.ReasonPlanned)
-	_, _, err := s.mem.BeginCall(ctx, "charge", "late", time.Hour)
+	_, _, err := s.mem.BeginCall(ctx, "charge", "late", storage.AnyVersion, time.Hour)
 	must.Succeed(s.t, err)
 	s.hold("charge", "late", yekbar.StateDead, yekbar.ReasonUnknown)
 	p, err := s.PlanAgain(ctx, one("charge", "late"), AgainOptions{})
@@ -171,7 +173,7 @@ func TestUndoLeavesEarlierDiscardsAlone(t *testing.T) {
 		p, err := s.PlanDiscard(ctx, Choice{Consumer: "c", All: true})
 		must.Succeed(s.t, err)
 		s.hold("c", "other", yekbar.StateDead, yekbar.ReasonAttempts)
-		must.Succeed(s.t, s.mem.Discard(ctx, "c", "other", ada))
+		must.Succeed(s.t, s.mem.Discard(ctx, "c", "other", storage.AnyVersion, ada))
 		<-time.After(time.Minute)
 		r, err := p.Apply(ctx, ada)
 		must.Succeed(s.t, err)
@@ -185,7 +187,7 @@ func TestUndoLeavesEarlierDiscardsAlone(t *testing.T) {
 }
 
 func TestRestoredRequiresAnEffect(t *testing.T) {
-	o, err := New(memstore.New())
+	o, err := New(memtest.New())
 	if err == nil {
 		_, err = o.PlanRestored(t.Context(), "")
 	}

@@ -7,18 +7,18 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // A longTable needs an hour for one pass.
 type longTable struct {
-	yekbar.RetentionStore
+	storage.Backend
 	began time.Time
 }
 
-func (longTable) Watermark(_ context.Context, _ string, keep time.Duration) (yekbar.Window, error) {
-	return yekbar.Window{Watermark: time.Now().Add(-keep)}, nil
+func (longTable) Watermark(_ context.Context, _ string, keep time.Duration) (storage.Window, error) {
+	return storage.Window{Watermark: time.Now().Add(-keep)}, nil
 }
 
 func (s longTable) Prune(_ context.Context, _ string, limit int) (deleted int, more bool, err error) {

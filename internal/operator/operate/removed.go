@@ -24,7 +24,7 @@ func (o *Operator) PlanConfirmRemoval(ctx context.Context, consumer string) (*Pl
 	if _, err := o.Known(ctx, consumer); err != nil {
 		return nil, err
 	}
-	parked, err := o.survey.Tally(ctx, yekbar.HeldFilter{Consumer: consumer, State: yekbar.StateParked, Limit: 1}, 1)
+	parked, err := o.store.Tally(ctx, yekbar.HeldFilter{Consumer: consumer, State: yekbar.StateParked, Limit: 1}, 1)
 	if err != nil {
 		return nil, err
 	}

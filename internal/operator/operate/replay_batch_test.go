@@ -12,12 +12,13 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/errortext"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // fail holds a message of "c" with this error.
 func (s *shop) fail(id string, state yekbar.State, text string) {
 	s.t.Helper()
-	_, err := s.mem.Hold(s.t.Context(), &yekbar.HeldMessage{Consumer: "c", MessageID: id, State: state, Reason: yekbar.ReasonAttempts, Errors: []string{text}})
+	_, err := s.mem.Hold(s.t.Context(), &yekbar.HeldMessage{Consumer: "c", MessageID: id, State: state, Reason: yekbar.ReasonAttempts, Errors: []string{text}}, storage.AnyVersion)
 	must.Succeed(s.t, err)
 }
 
@@ -80,7 +81,7 @@ func TestAPacedReplayIsStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, ctx := newShop(t), t.Context()
 		c, r := s.countedCause(600), ReplayOptions{Batch: "b", Pace: 10}
-		must.Succeed(s.t, s.mem.Discard(ctx, "c", "parked", ada))
+		must.Succeed(s.t, s.mem.Discard(ctx, "c", "parked", storage.AnyVersion, ada))
 		s.send(c, r)
 		<-time.After(time.Second)
 		taken, err := s.mem.TakeDue(ctx, "c", 1000, time.Hour)
@@ -117,21 +118,6 @@ func TestAFormRepeatsACallOnce(t *testing.T) {
 			t.Errorf("the form's second plan returned %v", err)
 		}
 	})
-}
-
-func TestAReplayWithoutBatches(t *testing.T) {
-	s := newShop(t)
-	c := s.countedCause(3)
-	var err error
-	s.Operator, err = New(struct{ yekbar.OperatorStore }{s.mem})
-	must.Succeed(s.t, err)
-	if _, err := s.PlanReplay(t.Context(), c, ReplayOptions{Pace: 1}); !errors.Is(err, yekbar.ErrUnsupported) {
-		t.Errorf("a pace returned %v", err)
-	}
-	c.Limit = 2
-	if r := s.send(c, ReplayOptions{Batch: "b"}); len(r.Done) != 2 || r.Done[0].ID != "m-0" || r.Batch != "" {
-		t.Errorf("the result is %+v", r)
-	}
 }
 
 func TestALookHidesNothingFromRestore(t *testing.T) {

@@ -4,12 +4,10 @@ import (
 	"context"
 	"fmt"
 	"iter"
-	"math"
 	"slices"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
 )
@@ -56,11 +54,7 @@ func (o *Operator) chooseDiscarded(ctx context.Context, c Choice, copies audit.C
 		return o.selectAll(ctx, search.list, c.Limit)
 	}
 
-	if o.can.Links == nil {
-		return o.chooseSurveyed(ctx, c, search.from)
-	}
-
-	// A filter chooses among the messages that Surveyor.Discarded lists, as the console shows them.
+	// A filter chooses among the messages that the store's Discarded lists, as the console shows them.
 	matches := c.filter()
 	search.onlyRestorable = true
 	search.decides = func(e *yekbar.AuditEntry) bool {
@@ -79,25 +73,6 @@ func (o *Operator) chooseDiscarded(ctx context.Context, c Choice, copies audit.C
 		return matches(&h.HeldMessage), nil
 	}
 	return o.selectAll(ctx, search.list, c.Limit)
-}
-
-// chooseSurveyed applies a filter for a store that is not one of Yekbar's. Only that store can read
-// its copies, and it lists them all at once.
-func (o *Operator) chooseSurveyed(ctx context.Context, c Choice, from time.Time) (s selection, _ error) {
-	survey, err := abilities.Need(o.can.Surveyor)
-	if err != nil {
-		return s, err
-	}
-
-	heads, err := survey.Discarded(ctx, c.Consumer, math.MaxInt32)
-	matches := c.filter()
-	for _, h := range slices.Backward(heads) {
-		if matches(&h.HeldMessage) && !h.At.Before(from) {
-			s.add(newDiscarded(h.MessageID, 0))
-		}
-	}
-	s.keep(oldest(s.kept, c.Limit))
-	return s, err
 }
 
 // list is a lister. It begins with the message that was discarded last.

@@ -9,18 +9,19 @@ import (
 	"github.com/yekbar-go/yekbar/internal/operator/dbadmin"
 	"github.com/yekbar-go/yekbar/internal/operator/lookup"
 	"github.com/yekbar-go/yekbar/internal/records/refuse"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // This file finds out, by reading alone, what the stores' Restore would refuse.
 
 // auditNames returns a consumer's name and its former ones, which the audit log keeps.
 func (o *Operator) auditNames(ctx context.Context, consumer string) (names []string, err error) {
-	if db, ok := dbadmin.Of(o.can.SQL); ok {
+	if db, ok := dbadmin.Of(storage.SQLOf(o.store)); ok {
 		names, err = db.FormerNames(ctx, consumer)
 		return append(names, consumer), err
 	}
 
-	all, err := o.can.Trail().Consumers(ctx)
+	all, err := o.store.Trail().Consumers(ctx)
 	for _, c := range all {
 		if c.Name == consumer {
 			names = slices.Clone(c.FormerNames)
@@ -45,7 +46,7 @@ func (o *Operator) restoreRefusals(ctx context.Context, consumer string, ids []s
 func (o *Operator) refuseByClaims(ctx context.Context, consumer string, ids []string, refusals map[string]string) error {
 	keys := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !lookup.CanBeKey(id) })
 	for part := range slices.Chunk(keys, perTransaction) {
-		records, err := o.can.Trail().Records(ctx, consumer, part)
+		records, err := o.store.Trail().Records(ctx, consumer, part)
 		if err != nil {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // listed previews or applies a plan as the program does, and returns the IDs of all its messages.
@@ -34,7 +35,7 @@ func (s *shop) holdInKeys(n, keys int) {
 		if i%3 == 0 {
 			h.Errors = []string{"the shelf is locked"}
 		}
-		_, err := s.mem.Hold(s.t.Context(), h)
+		_, err := s.mem.Hold(s.t.Context(), h, storage.AnyVersion)
 		must.Succeed(s.t, err)
 	}
 }
@@ -100,7 +101,7 @@ func TestAPageTakesNoMessageThatDiedLater(t *testing.T) {
 		<-time.After(time.Second)
 		s.fail("parked", yekbar.StateDead, "it has an old position")
 		s.fail("new", yekbar.StateDead, "it has a new position")
-		must.Succeed(t, s.mem.Replay(ctx, "c", "m-0", nil, ada))
+		must.Succeed(t, s.mem.Replay(ctx, "c", "m-0", storage.AnyVersion, nil, ada))
 		s.fail("m-0", yekbar.StateDead, "it has died again")
 
 		ids, r := s.listed(p, false)

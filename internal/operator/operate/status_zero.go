@@ -22,7 +22,7 @@ func (o *Operator) ScaledToZero(ctx context.Context, now time.Time, all []*Consu
 	quiet := slices.DeleteFunc(slices.Clone(all), func(c *Consumer) bool {
 		return c.SeenAt.IsZero() || now.Sub(c.SeenAt.Time) <= prune.Every+minutes.Every
 	})
-	if len(quiet) == 0 || o.can.Minutes == nil {
+	if len(quiet) == 0 {
 		return nil, nil
 	}
 	last, err := o.lastWorkers(ctx, quiet)
@@ -54,7 +54,7 @@ func (o *Operator) ScaledToZero(ctx context.Context, now time.Time, all []*Consu
 // lastWorkers returns the last row of the newest worker of each consumer.
 func (o *Operator) lastWorkers(ctx context.Context, of []*Consumer) (map[string]storage.WorkerMinute, error) {
 	quietest := slices.MinFunc(of, func(a, b *Consumer) int { return a.SeenAt.Compare(b.SeenAt.Time) })
-	rows, err := o.can.Minutes.LastMinutes(ctx, minutes.Wide, quietest.SeenAt.Add(-minutes.Wide).Truncate(minutes.Wide))
+	rows, err := o.store.LastMinutes(ctx, minutes.Wide, quietest.SeenAt.Add(-minutes.Wide).Truncate(minutes.Wide))
 
 	last := map[string]storage.WorkerMinute{}
 	for _, row := range rows {
@@ -77,7 +77,7 @@ func (o *Operator) mayBeOverdue(ctx context.Context, now time.Time, c *Consumer)
 
 	// Only the first message of an ordering key can run. It is the last one in this list.
 	firstIsOverdue := map[string]bool{}
-	for h, err := range o.survey.Heads(ctx, storage.HeadFilter{HeldFilter: yekbar.HeldFilter{Consumer: c.Name, Limit: StatusSample}, NoErrors: true}) {
+	for h, err := range o.store.Heads(ctx, storage.HeadFilter{HeldFilter: yekbar.HeldFilter{Consumer: c.Name, Limit: StatusSample}, NoErrors: true}) {
 		if err != nil {
 			return false, err
 		}

@@ -12,20 +12,13 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
-// An olderStore has none of the interfaces for overviews.
-type olderStore struct {
-	yekbar.OperatorStore
-	storage.EffectOperator
-	storage.RestoreStore
-}
-
 // A sparingStore fails if it is asked for all counts, or for more than one whole message.
-type sparingStore struct{ *memstore.Store }
+type sparingStore struct{ *memtest.Store }
 
 func (sparingStore) Consumers(context.Context) ([]yekbar.ConsumerStatus, error) {
 	return nil, errors.New("all held messages were counted")
@@ -38,19 +31,16 @@ func (s sparingStore) Held(ctx context.Context, f yekbar.HeldFilter) iter.Seq2[*
 	return func(yield func(*yekbar.HeldMessage, error) bool) { yield(nil, errors.New("payloads were listed")) }
 }
 
-// withAndWithoutSurveyor fills a shop in virtual time, and checks it in both ways.
-func withAndWithoutSurveyor(t *testing.T, fill func(*shop), check func(s *shop, surveys bool)) {
+// withSparingStore fills a shop in virtual time, and checks it through a sparingStore.
+func withSparingStore(t *testing.T, fill, check func(*shop)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t)
 		fill(s)
-		for _, store := range []any{sparingStore{s.mem}, olderStore{s.mem, s.mem, s.mem}} {
-			var err error
-			s.Operator, err = New(store)
-			must.Succeed(s.t, err)
-			t.Logf("with a %T", store)
-			_, surveys := store.(storage.Surveyor)
-			check(s, surveys)
-		}
+
+		var err error
+		s.Operator, err = New(sparingStore{s.mem})
+		must.Succeed(s.t, err)
+		check(s)
 	})
 }
 
@@ -59,7 +49,7 @@ func (s *shop) holdMany(n int, h yekbar.HeldMessage) {
 	s.t.Helper()
 	for i, prefix := 0, h.MessageID; i < n; i++ {
 		h.MessageID = fmt.Sprint(prefix, i)
-		_, err := s.mem.Hold(s.t.Context(), &h)
+		_, err := s.mem.Hold(s.t.Context(), &h, storage.AnyVersion)
 		must.Succeed(s.t, err)
 	}
 }
@@ -73,14 +63,14 @@ func parkedOf(consumer, id, reason string) yekbar.HeldMessage {
 }
 
 func TestSummary(t *testing.T) {
-	withAndWithoutSurveyor(t, func(s *shop) {
+	withSparingStore(t, func(s *shop) {
 		<-time.After(time.Minute)
 		s.holdMany(mostParked, parkedOf("c", "p-", yekbar.ReasonDelayed))
 		s.holdMany(300, deadOf("charge", "failed-", yekbar.ReasonAttempts))
 		s.holdMany(1, deadOf("charge", "unknown-", yekbar.ReasonUnknown))
 		s.holdMany(2, parkedOf("mail", "m-", yekbar.ReasonPlanned)) // no worker has registered it
 		<-time.After(time.Minute)
-	}, func(s *shop, _ bool) {
+	}, func(s *shop) {
 		sum, err := s.Summary(s.t.Context())
 		must.Succeed(s.t, err)
 		age := func(at time.Time) time.Duration { return min(sum.Now.Sub(at), time.Hour) }
@@ -97,13 +87,13 @@ func TestSummary(t *testing.T) {
 
 // A group is what a choice with its reason and cause selects, also if patterns overlap.
 func TestFailuresAreWhatTheirCauseChooses(t *testing.T) {
-	withAndWithoutSurveyor(t, func(s *shop) {
+	withSparingStore(t, func(s *shop) {
 		s.holdMany(3, deadOf("c", "a-", yekbar.ReasonAttempts, "an earlier error", `order 1: no article "B7" here`))
 		s.holdMany(1, deadOf("c", `"b"-`, yekbar.ReasonAttempts, `yekbar: consumer "c": message "\"b\"-0": order 2: no article 'a b' here`))
 		s.holdMany(3, deadOf("c", "c-", yekbar.ReasonAttempts, `no article "B7" is here`))
 		s.holdMany(2, deadOf("c", "d-", yekbar.ReasonPermanent, `no article "B7" here`))
 		s.holdMany(mostFailures[yekbar.StateParked], parkedOf("c", "p-", yekbar.ReasonReplayed))
-	}, func(s *shop, surveys bool) {
+	}, func(s *shop) {
 		ctx := s.t.Context()
 		f, err := s.Failures(ctx, yekbar.StateDead, "c", 0)
 		must.Succeed(s.t, err)
@@ -133,7 +123,7 @@ func TestFailuresAreWhatTheirCauseChooses(t *testing.T) {
 		}
 		f, err = s.Failures(ctx, Discarded, "", 0)
 		must.Succeed(s.t, err)
-		if len(f.Groups) != 1 || f.Groups[0].Messages[0].MessageID != "discarded" || surveys && f.Groups[0].HeldAs != yekbar.ReasonAttempts {
+		if len(f.Groups) != 1 || f.Groups[0].Messages[0].MessageID != "discarded" || f.Groups[0].HeldAs != yekbar.ReasonAttempts {
 			s.t.Errorf("discarded: %+v", f.Groups)
 		}
 		if _, err := s.Failures(ctx, yekbar.StateDead, "d", 0); !errors.Is(err, ErrNotFound) {
@@ -147,13 +137,13 @@ func TestFailuresAreWhatTheirCauseChooses(t *testing.T) {
 
 // Thousands of newer effects hide no effect that needs a person.
 func TestBoundedEffects(t *testing.T) {
-	withAndWithoutSurveyor(t, func(s *shop) {
+	withSparingStore(t, func(s *shop) {
 		s.holdMany(1, parkedOf("charge", "begun-", yekbar.ReasonPlanned))
-		_, _, err := s.mem.BeginCall(s.t.Context(), "charge", "begun-0", 0)
+		_, _, err := s.mem.BeginCall(s.t.Context(), "charge", "begun-0", storage.AnyVersion, 0)
 		must.Succeed(s.t, err)
 		s.holdMany(mostEffects+1, deadOf("charge", "failed-", yekbar.ReasonAttempts))
 		s.holdMany(mostEffects+1, parkedOf("charge", "waiting-", yekbar.ReasonPlanned))
-	}, func(s *shop, _ bool) {
+	}, func(s *shop) {
 		for bounded, n := range map[bool]int{true: mostEffects, false: mostEffects + 1} {
 			list, err := s.Effects(s.t.Context(), EffectFilter{Limit: 50, Bounded: bounded})
 			must.Succeed(s.t, err)
@@ -187,25 +177,17 @@ func TestNeighboursOfAKey(t *testing.T) {
 		return h
 	}
 	for others, note := range map[int]string{10: "its ordering key has 1 earlier message that is parked or dead", scanLimit: "its ordering key has at least 1 earlier message that is parked or dead"} {
-		withAndWithoutSurveyor(t, func(s *shop) {
+		withSparingStore(t, func(s *shop) {
 			s.holdMany(2, ofKey(deadOf("c", "d-", yekbar.ReasonAttempts), false))
 			s.holdMany(3, ofKey(parkedOf("c", "behind-", yekbar.ReasonBehindKey), true))
 			s.holdMany(others, parkedOf("c", "other-", yekbar.ReasonDelayed))
 			s.holdMany(1, ofKey(parkedOf("c", "last-", yekbar.ReasonBehindKey), true))
-		}, func(s *shop, _ bool) {
+		}, func(s *shop) {
 			d, err := s.Show(s.t.Context(), "", "c", "d-1", Related{Order: true})
 			must.Succeed(s.t, err)
 			if d.Earlier != 1 || d.Later != 4 || d.OrderNotes[0] != note {
 				s.t.Errorf("%d earlier and %d later ones, want 1 and 4; notes: %q", d.Earlier, d.Later, d.OrderNotes)
 			}
 		})
-	}
-}
-
-func TestOutboxSummaryWithoutAnOutbox(t *testing.T) {
-	mem := memstore.New()
-	o, _ := New(olderStore{mem, mem, mem})
-	if _, err := o.OutboxSummary(t.Context()); !errors.Is(err, yekbar.ErrUnsupported) {
-		t.Errorf("got %v, want ErrUnsupported", err)
 	}
 }

@@ -27,13 +27,13 @@ func (x *recoverer) findReaders(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	stored, _, err := settings.Read(ctx, x.can.Settings)
+	stored, _, err := x.store.ReadSettings(ctx)
 	if err != nil {
 		return err
 	}
 
 	for _, c := range consumers {
-		saved, err := x.savedPositions(ctx, c.Name)
+		saved, err := x.store.Positions(ctx, c.Name)
 		if err != nil {
 			return err
 		}

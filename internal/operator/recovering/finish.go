@@ -175,7 +175,7 @@ func (x *recoverer) liftAlarm(ctx context.Context, marked []string, by yekbar.Ac
 		return alarm.Release(ctx, x.store, marked, by)
 	}
 
-	if err := settings.Recovered(ctx, x.can.Settings); err != nil {
+	if err := settings.Recovered(ctx, x.store); err != nil {
 		return err
 	}
 	return recovery.EndAlarm(ctx, x.store, by)

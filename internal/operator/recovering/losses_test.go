@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/operator/recovering"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/losses"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
@@ -43,7 +44,7 @@ func (s *till) confirmLoss() { s.ok(apply(s.operator().PlanConfirmLoss(s.Context
 
 // A refusingLog is a store whose audit log can refuse entries.
 type refusingLog struct {
-	*memstore.Store
+	*memtest.Store
 	err atomic.Pointer[error]
 }
 

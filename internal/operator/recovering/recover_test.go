@@ -12,12 +12,13 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/operator/recovering"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
-	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 func generatedID(string) string { return rand.Text() }
@@ -72,7 +73,7 @@ func TestRecoverInTheMiddleOfARename(t *testing.T) {
 		s.pass(time.Minute)
 		s.stop()
 		s.charge, s.formerNames = "charge-card", []string{"charge"}
-		err := s.store.Register(s.Context(), yekbar.Registration{Consumer: s.charge, FormerNames: s.formerNames, PauseFirst: true})
+		err := s.store.Register(s.Context(), storage.Registration{Consumer: s.charge, FormerNames: s.formerNames, PauseFirst: true})
 		if !errors.Is(err, settings.ErrMoveWaits) {
 			s.Fatal(err)
 		}
@@ -136,7 +137,7 @@ var errKilled = errors.New("killed")
 
 // A dyingStore fails after a number of writes.
 type dyingStore struct {
-	*memstore.Store
+	*memtest.Store
 	writes int
 }
 
@@ -163,11 +164,11 @@ func (d *dyingStore) AssumeCalledSince(ctx context.Context, name, id string, sin
 	return d.write(func() error { return d.Store.AssumeCalledSince(ctx, name, id, since) })
 }
 
-func (d *dyingStore) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
+func (d *dyingStore) Hold(ctx context.Context, h *yekbar.HeldMessage, version yekbar.Version) (bool, error) {
 	if err := d.write(ctx.Err); err != nil {
 		return false, err
 	}
-	return d.Store.Hold(ctx, h)
+	return d.Store.Hold(ctx, h, version)
 }
 
 // At each kill a backup is made too, and restored when the recovery is over.
@@ -262,7 +263,7 @@ func TestRecoverEndsOnlyItsOwnPausesAndTheAlarm(t *testing.T) {
 		ctx := s.Context()
 		must.Succeed(s, s.store.SetPaused(ctx, "receipt", true, yekbar.Actor{Name: "yekbar", Reason: "wrong template"}))
 		must.Succeed(s, s.store.SetPaused(ctx, "charge", true, settings.Alarm()))
-		must.Succeed(s, settings.Change(ctx, s.store, "orders", func(s *settings.Settings, now time.Time) { s.LostAt = now }))
+		must.Succeed(s, s.store.ChangeSettings(ctx, "orders", func(s *settings.Settings, now time.Time) { s.LostAt = now }))
 		s.says(s.recoverAll(), "receipt stays paused, by yekbar: wrong template")
 		s.wantPaused("receipt")
 		if all, _, err := settings.Read(ctx, s.store); err != nil || all["orders"].RecoveredAt.IsZero() {
@@ -378,7 +379,7 @@ func TestResumeAllLeavesEffectsPausedAfterARestore(t *testing.T) {
 	withTill(t, "that the recovery has not seen", func(s *till) {
 		s.lose()
 		s.ok(s.begin())
-		must.Succeed(s, s.store.Register(s.Context(), yekbar.Registration{Consumer: "refund", Subscription: recovery.Effects}))
+		must.Succeed(s, s.store.Register(s.Context(), storage.Registration{Consumer: "refund", Subscription: recovery.Effects}))
 		pauseAll(s, true)
 		pauseAll(s, false)
 		s.wantPaused("charge", "receipt", "refund")

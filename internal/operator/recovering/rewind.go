@@ -80,7 +80,7 @@ func PlanRewind(ctx context.Context, o *operate.Operator, consumer string, optio
 		return nil, operate.Refused("consumer %q reads %q, but --broker is %q: a rewind would bring messages that are not for this consumer", consumer, c.Subscription, options.Subscription)
 	}
 
-	saved, err := db.savedPositions(ctx, consumer)
+	saved, err := db.store.Positions(ctx, consumer)
 	if err != nil {
 		return nil, err
 	}

@@ -9,8 +9,9 @@ import (
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/operator/recovering"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func TestRewindPassesOverAFormerTopic(t *testing.T) {
@@ -33,8 +34,8 @@ func TestRewindPassesOverAFormerTopic(t *testing.T) {
 // messages for good.
 func TestRewindLooksAgain(t *testing.T) {
 	ctx := t.Context()
-	store := memstore.New()
-	must.Succeed(t, store.Register(ctx, yekbar.Registration{Consumer: "c", Subscription: "s"}))
+	store := memtest.New()
+	must.Succeed(t, store.Register(ctx, storage.Registration{Consumer: "c", Subscription: "s"}))
 	o := must.Get(operate.New(store))
 
 	mem := membroker.New(membroker.Config{Capabilities: membroker.Typical()})

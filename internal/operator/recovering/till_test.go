@@ -18,8 +18,10 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/operator/recovering"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -37,7 +39,7 @@ var (
 // message is the customer.
 type till struct {
 	*testing.T
-	store   *memstore.Store
+	store   *memtest.Store
 	broker  *membroker.Broker
 	box     *outbox.Outbox[*memstore.Tx]
 	stop    func()
@@ -66,7 +68,7 @@ func withTill(t *testing.T, name string, test func(*till)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := &till{
-				T: t, store: memstore.New(), broker: membroker.New(membroker.Config{Capabilities: membroker.Typical()}), stop: func() {},
+				T: t, store: memtest.New(), broker: membroker.New(membroker.Config{Capabilities: membroker.Typical()}), stop: func() {},
 				charge: "charge", config: effect.Config{Repeat: 23 * time.Hour}, id: func(string) string { return "" },
 				keys: map[string]time.Time{}, made: map[string]int{},
 			}
@@ -186,7 +188,7 @@ func (s *till) addToOutbox(m *yekbar.Message) {
 	must.Succeed(s, s.store.InTx(s.Context(), func(ctx context.Context, tx *memstore.Tx) error { return s.box.Add(ctx, tx, m) }))
 }
 
-func (s *till) restore(backup *memstore.Store) {
+func (s *till) restore(backup *memtest.Store) {
 	s.stop()
 	s.store = backup
 }
@@ -261,9 +263,9 @@ func (s *till) settle() (n int) {
 			must.Succeed(s, err)
 			n++
 			if kind, _, _ := strings.Cut(h.Consumer, "-"); s.calls()[kind+" "+string(h.Message.Payload)] > 0 {
-				must.Succeed(s, s.store.EffectDone(s.Context(), h.Consumer, h.MessageID, nil, onCall))
+				must.Succeed(s, s.store.EffectDone(s.Context(), h.Consumer, h.MessageID, storage.AnyVersion, nil, onCall))
 			} else {
-				must.Succeed(s, s.store.RepeatEffect(s.Context(), h.Consumer, h.MessageID, "", onCall))
+				must.Succeed(s, s.store.RepeatEffect(s.Context(), h.Consumer, h.MessageID, storage.AnyVersion, "", onCall))
 			}
 		}
 	}

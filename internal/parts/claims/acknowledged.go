@@ -10,7 +10,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/parts/described"
 	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
@@ -33,12 +32,6 @@ const (
 type KeyedMessage struct {
 	ID      string
 	Message *yekbar.Message
-}
-
-// CanCheckAcknowledged reports whether the broker keeps acknowledged messages, and the store can
-// save positions and read claims.
-func CanCheckAcknowledged(source broker.Positioner, can *abilities.Set) bool {
-	return source != nil && can.Positions != nil && can.Operator != nil
 }
 
 // Acknowledged yields acknowledged messages with their keys. It begins with the latest, and goes
@@ -157,7 +150,7 @@ func (r Reader) IsDuplicate(ctx context.Context, m *yekbar.Message) (bool, error
 // storedFunc returns a function that reports whether the database has an acknowledged message.
 //
 // It finds more than [Reader.HasAcknowledged]. A message for which Config.ID failed was held under
-// a substitute ID (yekbar.HeldID). If Config.ID works now, the message has no claim under its new
+// a substitute ID (messageids.Held). If Config.ID works now, the message has no claim under its new
 // key, but it is not lost. The function reads the list of such messages at most once.
 func (r Reader) storedFunc(ctx context.Context) func(KeyedMessage) (bool, error) {
 	heldWithoutID := sync.OnceValues(func() (map[string]bool, error) { return r.heldWithoutID(ctx) })
@@ -181,7 +174,7 @@ func (r Reader) storedFunc(ctx context.Context) func(KeyedMessage) (bool, error)
 }
 
 // heldWithoutID returns the content hashes of the newest messages that are held under a
-// yekbar.HeldID, or were until a person discarded them.
+// messageids.Held, or were until a person discarded them.
 func (r Reader) heldWithoutID(ctx context.Context) (map[string]bool, error) {
 	hashes := map[string]bool{}
 	for held, err := range r.store.Held(ctx, yekbar.HeldFilter{Consumer: r.consumer, Limit: LongScan}) {

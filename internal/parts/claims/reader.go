@@ -7,10 +7,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
-	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
@@ -31,9 +30,6 @@ var _ claimFinder = (*yekbar.Consumer[int])(nil)
 
 // A Reader finds claims in the database. An id in its methods is a claim's key, as in
 // yekbar.Claim.MessageID.
-//
-// It needs a yekbar.OperatorStore. With any other store, Has, Find and FindOf find nothing, and
-// the other methods that read the database must not be called.
 type Reader struct {
 	// Names has the consumer's former names, and then its present name.
 	Names []string
@@ -42,17 +38,15 @@ type Reader struct {
 	identify func(*yekbar.Message) (yekbar.Claim, error)
 	finder   claimFinder // nil if the Consumer lacks these methods
 
-	store    yekbar.OperatorStore
-	batch    trail.BatchReader // nil if the store must be asked for each claim
-	settings settings.Store
-	limit    Limit
+	store storage.Backend
+	limit Limit
 }
 
 // A Limit returns the context for one read.
 type Limit func(context.Context) (context.Context, context.CancelFunc)
 
-// NewReader returns a Reader for a consumer whose store has the given abilities.
-func NewReader(can *abilities.Set, consumer Consumer, formerNames []string, limit Limit) Reader {
+// NewReader returns a Reader for a consumer.
+func NewReader(store storage.Backend, consumer Consumer, formerNames []string, limit Limit) Reader {
 	name := consumer.Name()
 	finder, _ := consumer.(claimFinder)
 	return Reader{
@@ -60,9 +54,7 @@ func NewReader(can *abilities.Set, consumer Consumer, formerNames []string, limi
 		consumer: name,
 		identify: consumer.Identify,
 		finder:   finder,
-		store:    can.Operator,
-		batch:    trail.BatchReaderFor(can.Links, can.Operator),
-		settings: can.Settings,
+		store:    store,
 		limit:    limit,
 	}
 }
@@ -75,10 +67,6 @@ func (r Reader) Has(ctx context.Context, id string) (bool, error) {
 
 // Find reads the consumer's claim with this key. The Reader's Limit says when the read ends.
 func (r Reader) Find(ctx context.Context, id string) (c yekbar.Claimed, known bool, err error) {
-	if r.store == nil {
-		return c, false, nil
-	}
-
 	ctx, cancel := r.limit(ctx)
 	defer cancel()
 
@@ -121,15 +109,14 @@ func (r Reader) askConsumer(ctx context.Context, m *yekbar.Message) (c yekbar.Cl
 // Ignores reports whether yekbar.Config.Ignore keeps a message from the handler.
 func (r Reader) Ignores(m *yekbar.Message) bool { return r.finder != nil && r.finder.Ignores(m) }
 
-// A BatchRead is one of two methods: trail.BatchReader.Claims reads at once, and
-// trail.BatchReader.ClaimsOnBeat shares a statement with the other workers of the process.
-type BatchRead func(trail.BatchReader, context.Context, []trail.ClaimKey) (map[trail.ClaimKey]trail.Claim, error)
+// A BatchRead is one of two methods: trail.Reader.Claims reads at once, and
+// trail.Reader.ClaimsOnBeat shares a statement with the other workers of the process.
+type BatchRead func(trail.Reader, context.Context, []trail.ClaimKey) (map[trail.ClaimKey]trail.Claim, error)
 
-// FindAll reads several claims with one statement, and returns them by key. If the store can't do
-// that, it finds none. So ask [Reader.Find] before you count a claim as missing.
+// FindAll reads several claims with one statement, and returns them by key.
 func (r Reader) FindAll(ctx context.Context, read BatchRead, ids []string) (map[string]trail.Claim, error) {
 	byID := map[string]trail.Claim{}
-	if r.batch == nil || len(ids) == 0 {
+	if len(ids) == 0 {
 		return byID, nil
 	}
 
@@ -141,7 +128,7 @@ func (r Reader) FindAll(ctx context.Context, read BatchRead, ids []string) (map[
 		keys[i] = trail.ClaimKey{Consumer: r.consumer, Key: id}
 	}
 
-	found, err := read(r.batch, ctx, keys)
+	found, err := read(r.store.Trail(), ctx, keys)
 	for key, claim := range found {
 		byID[key.Key] = claim
 	}

@@ -5,17 +5,19 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // replacedClaim has the claim of an ignored message at the first read. Before the second one,
 // another worker has replaced it with that of the wanted message.
 type replacedClaim struct {
-	yekbar.OperatorStore
+	storage.Backend
 	claimFinder
 }
 
 func (replacedClaim) Claim(context.Context, string, string) (yekbar.Claimed, error) {
-	return yekbar.Claimed{State: yekbar.StateApplied, Result: []byte(yekbar.IgnoredResult)}, nil
+	return yekbar.Claimed{State: yekbar.StateApplied, Result: []byte(messageids.Ignored)}, nil
 }
 
 func (replacedClaim) FindClaim(context.Context, *yekbar.Message) (yekbar.Claimed, error) {

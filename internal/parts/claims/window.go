@@ -5,32 +5,28 @@ import (
 	"sync"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // A Window is the worker's copy of the consumer's watermark. The database has all claims since the
 // watermark. Older claims may have been pruned. A Window is safe for concurrent use.
 type Window struct {
-	store    yekbar.RetentionStore // nil if the store prunes no claims
+	store    storage.Backend // nil if the store prunes no claims
 	consumer Consumer
 
 	mu     sync.Mutex
-	last   yekbar.Window
+	last   storage.Window
 	readAt time.Time // by this machine's clock
 }
 
 // NewWindow returns a Window that is empty until [Window.Advance]. store may be nil.
-func NewWindow(store yekbar.RetentionStore, consumer Consumer) *Window {
+func NewWindow(store storage.Backend, consumer Consumer) *Window {
 	return &Window{store: store, consumer: consumer}
 }
 
 // Advance has the store move the watermark forward, as the consumer's retention says. It keeps a copy
 // of the watermark that is then in force.
 func (w *Window) Advance(ctx context.Context) error {
-	if w.store == nil {
-		return nil
-	}
-
 	window, err := w.store.Watermark(ctx, w.consumer.Name(), w.consumer.Retention())
 	if err != nil {
 		return err

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/records/settings"
 )
 
 // A user's wrapper of the source may change the IDs of messages, or drop some. The broker shows
@@ -66,5 +65,5 @@ func (r Reader) DisagreeWithBroker(ctx context.Context, source broker.Positioner
 	if !newestClaim.IsZero() {
 		newestClaim = newestClaim.Add(clockStep)
 	}
-	return settings.HasClaims(ctx, r.settings, r.consumer, newestClaim)
+	return r.store.HasClaims(ctx, r.consumer, newestClaim)
 }

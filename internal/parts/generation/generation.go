@@ -17,18 +17,17 @@ import (
 // Pruned reports whether a claim that consumer's handler has found was written for an
 // earlier generation of its message. A younger claim has another cause: a person made the
 // consumer forget the message, or the handler has committed a part by itself.
-func Pruned(ctx context.Context, s yekbar.Session, consumer string, found yekbar.Claimed) (bool, error) {
-	reader, ok := s.(storage.WatermarkSession)
-	if !ok || found.Fresh || found.At.IsZero() {
+func Pruned(ctx context.Context, s storage.Session, consumer string, found yekbar.Claimed) (bool, error) {
+	if found.Fresh || found.At.IsZero() {
 		return false, nil
 	}
-	watermark, err := reader.ReadWatermark(ctx, consumer)
+	watermark, err := s.ReadWatermark(ctx, consumer)
 	return err == nil && found.At.Before(watermark), err
 }
 
 // Mark returns the generation of a message, and leaves evidence of it: a claim under the
 // name marks, which the caller must keep for longer than the message's own.
-func Mark(ctx context.Context, s yekbar.Session, marks string, claim yekbar.Claim) (generation int, err error) {
+func Mark(ctx context.Context, s storage.Session, marks string, claim yekbar.Claim) (generation int, err error) {
 	first := messageids.Derive(claim.MessageID)
 	for ; ; generation++ {
 		found, err := s.Claim(ctx, yekbar.Claim{Consumer: marks, MessageID: messageids.InGeneration(first, generation), Wait: claim.Wait})

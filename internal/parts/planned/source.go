@@ -16,7 +16,7 @@ import (
 // process that planned its effect. Workers of other processes look every second.
 type Source struct {
 	// Rates keeps the effect's rate limit. It is nil without a limit.
-	Rates storage.RateStore
+	Rates storage.Backend
 	// Interval is the time between two turns of that limit.
 	Interval time.Duration
 	// HeadStarts says that the effects of quiet tenants are planned as due in the past.

@@ -17,7 +17,7 @@ import (
 const nowhere = "nowhere"
 
 // judgeByFigures refuses the first relay if it conflicts with all relays that run.
-func judgeByFigures(ctx context.Context, store storage.MinuteStore, relay Relay) (Decision, error) {
+func judgeByFigures(ctx context.Context, store storage.Backend, relay Relay) (Decision, error) {
 	rows, err := runningRelays(ctx, store)
 	temporary := ctx.Err() != nil || errors.Is(err, yekbar.ErrUnavailable) || errors.Is(err, yekbar.ErrTransient)
 	if err != nil && temporary {
@@ -38,10 +38,7 @@ func judgeByFigures(ctx context.Context, store storage.MinuteStore, relay Relay)
 }
 
 // runningRelays returns the figures of the running relays that have routes in them.
-func runningRelays(ctx context.Context, store storage.MinuteStore) ([]storage.WorkerMinute, error) {
-	if store == nil {
-		return nil, nil
-	}
+func runningRelays(ctx context.Context, store storage.Backend) ([]storage.WorkerMinute, error) {
 	now, err := store.MinuteClock(ctx)
 	if err != nil {
 		return nil, err

@@ -5,20 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"iter"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/storage"
 )
-
-// A Store keeps records and refusals in its audit log.
-type Store interface {
-	Audit(ctx context.Context, f yekbar.AuditFilter) iter.Seq2[*yekbar.AuditEntry, error]
-	// RecordAfter writes e only if the newest entry with its consumer and message ID has the ID
-	// newest; 0: there is none. Of two calls at the same moment, only one writes.
-	RecordAfter(ctx context.Context, e yekbar.AuditEntry, newest int64) (written bool, err error)
-}
 
 // The entries have these message IDs, so that one look at an index finds them.
 // The newest entry of records is the one that counts.
@@ -30,9 +21,9 @@ const (
 // recentRefusals is how many refusals are searched for an equal one.
 const recentRefusals = 50
 
-// Admit decides about a relay, and stores what is new. figures may be nil. If nothing is new, it
+// Admit decides about a relay, and stores what is new. If nothing is new, it
 // takes one read.
-func Admit(ctx context.Context, store Store, figures storage.MinuteStore, relay Relay) (Decision, error) {
+func Admit(ctx context.Context, store storage.Backend, relay Relay) (Decision, error) {
 	for {
 		recorded, newest, err := Read(ctx, store)
 		if err != nil {
@@ -41,7 +32,7 @@ func Admit(ctx context.Context, store Store, figures storage.MinuteStore, relay 
 
 		d := judge(recorded, relay)
 		if newest == 0 {
-			if d, err = judgeByFigures(ctx, figures, relay); err != nil {
+			if d, err = judgeByFigures(ctx, store, relay); err != nil {
 				return Decision{}, err
 			}
 		}
@@ -64,7 +55,7 @@ func Admit(ctx context.Context, store Store, figures storage.MinuteStore, relay 
 
 // storeRefusal returns the number of a refusal. A process that is restarted again and again gets
 // the same number, and adds no entries.
-func storeRefusal(ctx context.Context, store Store, d Decision) (int64, error) {
+func storeRefusal(ctx context.Context, store storage.Backend, d Decision) (int64, error) {
 	refusal := entry(audit.OutboxRefusal, refusals, d.next, yekbar.Actor{Name: "yekbar", Reason: d.Why})
 	for {
 		var newest int64
@@ -84,7 +75,7 @@ func storeRefusal(ctx context.Context, store Store, d Decision) (int64, error) {
 }
 
 // Read returns the record, and the ID of its entry. That is 0 if no relay has run.
-func Read(ctx context.Context, store Store) (r Record, id int64, err error) {
+func Read(ctx context.Context, store storage.Backend) (r Record, id int64, err error) {
 	e, r, err := first(ctx, store, yekbar.AuditFilter{MessageID: records})
 	if e == nil {
 		return r, 0, err
@@ -93,7 +84,7 @@ func Read(ctx context.Context, store Store) (r Record, id int64, err error) {
 }
 
 // FindRefusal returns the entry of a refusal, or nil, and the record that its relay needs.
-func FindRefusal(ctx context.Context, store Store, number int64) (*yekbar.AuditEntry, Record, error) {
+func FindRefusal(ctx context.Context, store storage.Backend, number int64) (*yekbar.AuditEntry, Record, error) {
 	e, r, err := first(ctx, store, yekbar.AuditFilter{MessageID: refusals, After: number + 1})
 	if e == nil || e.ID != number {
 		return nil, Record{}, err
@@ -102,7 +93,7 @@ func FindRefusal(ctx context.Context, store Store, number int64) (*yekbar.AuditE
 }
 
 // Move replaces the record by that of a refusal.
-func Move(ctx context.Context, store Store, to Record, by yekbar.Actor) error {
+func Move(ctx context.Context, store storage.Backend, to Record, by yekbar.Actor) error {
 	for {
 		_, newest, err := Read(ctx, store)
 		if err != nil {
@@ -116,7 +107,7 @@ func Move(ctx context.Context, store Store, to Record, by yekbar.Actor) error {
 }
 
 // first returns the newest entry that passes a filter, or nil, and its record.
-func first(ctx context.Context, store Store, f yekbar.AuditFilter) (*yekbar.AuditEntry, Record, error) {
+func first(ctx context.Context, store storage.Backend, f yekbar.AuditFilter) (*yekbar.AuditEntry, Record, error) {
 	f.Consumer = audit.Everyone
 	f.Limit = 1
 	for e, err := range store.Audit(ctx, f) {

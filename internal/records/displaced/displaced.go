@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
 
 // AsConflict returns the dead letter that a displaced message becomes, or nil if the message is a
@@ -27,7 +28,7 @@ func AsConflict(h yekbar.HeldMessage, name string, kept yekbar.Claimed) *yekbar.
 
 	return &yekbar.HeldMessage{
 		Consumer:    name,
-		MessageID:   yekbar.HeldID(fmt.Appendf(nil, "yekbar: displaced\x00%s\x00%x%x", h.MessageID, h.Fingerprint, own.Envelope)),
+		MessageID:   messageids.Held(fmt.Appendf(nil, "yekbar: displaced\x00%s\x00%x%x", h.MessageID, h.Fingerprint, own.Envelope)),
 		State:       yekbar.StateDead,
 		Reason:      yekbar.ReasonConflict,
 		Message:     h.Message,

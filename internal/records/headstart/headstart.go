@@ -20,12 +20,6 @@ const (
 	Long  = 2 * time.Hour
 )
 
-// A Store may skip old due times when it looks for messages.
-type Store interface {
-	// ExpectHeadStarts says that new messages of the consumer may have a head start.
-	ExpectHeadStarts(consumer string)
-}
-
 // ShownDue returns the due time of a parked message for people, which has no head start.
 func ShownDue(h *yekbar.HeldMessage) time.Time {
 	if h.Reason == yekbar.ReasonPlanned && h.Due.Before(h.At) {

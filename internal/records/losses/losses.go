@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // MostOpen is how many open losses of one partition are stored. A consumer that stays behind
@@ -61,7 +62,7 @@ func (all Records) Open(consumers ...string) (open Records) {
 }
 
 // Read returns the losses of all consumers, also the confirmed ones.
-func Read(ctx context.Context, store yekbar.OperatorStore) (Records, error) {
+func Read(ctx context.Context, store storage.Backend) (Records, error) {
 	var stored Records
 	var confirmed []int64
 	for e, err := range store.Audit(ctx, yekbar.AuditFilter{Consumer: audit.Everyone, MessageID: subject}) {
@@ -95,7 +96,7 @@ func Read(ctx context.Context, store yekbar.OperatorStore) (Records, error) {
 }
 
 // Add stores the losses that are new. It returns all records, the new ones without ID and time.
-func Add(ctx context.Context, store yekbar.OperatorStore, found Records) (Records, error) {
+func Add(ctx context.Context, store storage.Backend, found Records) (Records, error) {
 	all, err := Read(ctx, store)
 	if err != nil {
 		return nil, err
@@ -116,7 +117,7 @@ func Add(ctx context.Context, store yekbar.OperatorStore, found Records) (Record
 }
 
 // Confirm ends losses of a consumer, which Read has returned.
-func Confirm(ctx context.Context, store yekbar.OperatorStore, consumer string, ended Records, by yekbar.Actor) error {
+func Confirm(ctx context.Context, store storage.Backend, consumer string, ended Records, by yekbar.Actor) error {
 	c := confirmation{Consumer: consumer}
 	for _, r := range ended {
 		c.Entries = append(c.Entries, r.ID)
@@ -129,7 +130,7 @@ func Confirm(ctx context.Context, store yekbar.OperatorStore, consumer string, e
 	return write(ctx, store, audit.ConfirmLoss, c, by)
 }
 
-func write(ctx context.Context, store yekbar.OperatorStore, action string, detail any, by yekbar.Actor) error {
+func write(ctx context.Context, store storage.Backend, action string, detail any, by yekbar.Actor) error {
 	text, err := json.Marshal(detail)
 	if err != nil {
 		return err

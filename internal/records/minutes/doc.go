@@ -1,5 +1,5 @@
 // Package minutes keeps the totals of a worker, a relay or an HTTP handler for each minute,
-// and writes them to a storage.MinuteStore.
+// and writes them to a storage.Backend.
 //
 // Messages cost it nothing but the owner's own counters. A Writer reads these every 15 s
 // and at the end of each minute. It keeps each reading, a sample, until the database has

@@ -70,15 +70,10 @@ func (s Setup) text() string {
 	return string(b)
 }
 
-// A RiskStore knows the settings of its database that endanger the guarantees.
-type RiskStore interface {
-	Risks(context.Context) ([]yekbar.Warning, error)
-}
-
 // reviews are the state of Writer.review.
 type reviews struct {
 	compare func(own, other Peer) []yekbar.Warning // may be nil
-	store   RiskStore                              // may be nil
+	store   storage.Backend
 
 	at    time.Time
 	pause time.Duration

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 const (
@@ -48,8 +48,7 @@ func pace(behind time.Duration) (limit int, pause float64) {
 // A Pruner deletes the claims of one consumer. One goroutine calls Pass. The other methods
 // may be called at any time.
 type Pruner struct {
-	Store     yekbar.RetentionStore
-	Resting   RestingStore // nil: pruning never rests
+	Store     storage.Backend
 	Consumer  string
 	Retention time.Duration
 	// Advance moves the watermark. If it returns false, the pass ends.
@@ -105,10 +104,7 @@ func (p *Pruner) Pass(ctx context.Context) error {
 
 // rests reports whether pruning rests. If so, deleting has caught up.
 func (p *Pruner) rests(ctx context.Context) (bool, error) {
-	if p.Resting == nil {
-		return false, nil
-	}
-	rests, err := p.Resting.PruneRests(ctx, p.Consumer, p.Retention)
+	rests, err := p.Store.PruneRests(ctx, p.Consumer, p.Retention)
 	if rests {
 		p.firstFull = time.Time{}
 		p.lastFull = time.Time{}
@@ -147,9 +143,7 @@ func (p *Pruner) Behind() time.Duration { return time.Duration(p.behind.Load()) 
 func (p *Pruner) Problem() error {
 	// A pass deletes the claims of a whole rest. It keeps up if it ends before the next one is due.
 	allowed := overwhelmedAfter
-	if p.Resting != nil {
-		allowed = max(allowed, restFor(p.Retention))
-	}
+	allowed = max(allowed, restFor(p.Retention))
 
 	backlog := time.Duration(p.backlog.Load())
 	if backlog < allowed {

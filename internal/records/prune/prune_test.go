@@ -7,19 +7,20 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/internal/records/prune"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // A table has claims that expire at a steady rate. As in a real store, a transaction turns
 // other processes away.
 type table struct {
-	yekbar.RetentionStore
-	expiring int           // claims a second
-	perClaim time.Duration // a transaction takes 20 ms, plus this for each claim of its limit
-	endless  bool          // a pass never reaches the end of the table
+	storage.Backend
+	expiring   int           // claims a second
+	perClaim   time.Duration // a transaction takes 20 ms, plus this for each claim of its limit
+	endless    bool          // a pass never reaches the end of the table
+	finishedAt time.Time     // when another process finishes the pass; zero: never
 
 	turn     sync.Mutex
 	began    time.Time
@@ -44,6 +45,10 @@ func (s *table) Prune(ctx context.Context, _ string, limit int) (deleted int, mo
 	s.deleted += deleted
 	s.busy += s.last
 	return deleted, deleted == limit || s.endless, nil
+}
+
+func (s *table) PruneRests(context.Context, string, time.Duration) (bool, error) {
+	return !s.finishedAt.IsZero() && time.Now().After(s.finishedAt), nil
 }
 
 // run lets processes prune for a time, and returns how many of them have a problem then.
@@ -121,19 +126,11 @@ func TestALongPassThroughALargeTable(t *testing.T) {
 	})
 }
 
-// A finishedAt is the time at which another process finishes the pass.
-type finishedAt time.Time
-
-func (at finishedAt) PruneRests(context.Context, string, time.Duration) (bool, error) {
-	return time.Now().After(time.Time(at)), nil
-}
-
 // With IDs that grow, the claims of a whole rest lie side by side, and all transactions are full.
 func TestAPassMayTakeAsLongAsARest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &prune.Pruner{
-			Store:     &table{expiring: 10_000, perClaim: 10 * time.Millisecond, began: time.Now()},
-			Resting:   finishedAt(time.Now().Add(270 * time.Minute)),
+			Store:     &table{expiring: 10_000, perClaim: 10 * time.Millisecond, began: time.Now(), finishedAt: time.Now().Add(270 * time.Minute)},
 			Retention: 30 * 150 * time.Minute,
 			Advance:   func(context.Context) (bool, error) { return true, nil },
 		}

@@ -1,23 +1,10 @@
 package prune
 
-import (
-	"context"
-	"time"
-)
+import "time"
 
 // passesInRetention is how often a claim is read before it is deleted. Claims have no index by
 // time, so each pass reads all of them. Such an index would cost 22 bytes a claim.
 const passesInRetention = 30
-
-// A RestingStore remembers the passes that its method Prune has made.
-//
-// Prune itself never rests. So an operator can delete claims at any time, and a user's wrapper
-// of Prune still sees every call that deletes.
-type RestingStore interface {
-	// PruneRests reports whether a call of Prune can wait, because few claims have expired since
-	// the latest pass. The answer true may be as old as the store's last call of Watermark.
-	PruneRests(ctx context.Context, consumer string, retention time.Duration) (bool, error)
-}
 
 // A Pass is a store's record of the latest walk through a consumer's claims. The zero value
 // means that there was none.

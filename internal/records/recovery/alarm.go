@@ -9,7 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
-	"github.com/yekbar-go/yekbar/internal/records/survey"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // A worker raises the alarm when it finds that the database has lost claims. The database has then
@@ -43,9 +43,9 @@ func (a *Alarm) Holds(c yekbar.ConsumerStatus) bool {
 func (a *Alarm) Report() yekbar.Warning { return settings.LossReport(a.FoundAt) }
 
 // ReadAlarm returns the open alarm, or nil.
-func ReadAlarm(ctx context.Context, store yekbar.OperatorStore, remembered settings.Store) (*Alarm, error) {
+func ReadAlarm(ctx context.Context, store storage.Backend) (*Alarm, error) {
 	// The tables of an old backup have no settings.
-	all, now, err := settings.Read(ctx, remembered)
+	all, now, err := settings.Read(ctx, store)
 	if err != nil && !errors.Is(err, yekbar.ErrSchema) {
 		return nil, err
 	}
@@ -54,11 +54,7 @@ func ReadAlarm(ctx context.Context, store yekbar.OperatorStore, remembered setti
 
 // AlarmWith is ReadAlarm for a caller that has read the settings. If the audit log can't be read,
 // it returns the error together with any alarm that the settings show.
-func AlarmWith(ctx context.Context, store yekbar.OperatorStore, all map[string]settings.Settings, now time.Time) (*Alarm, error) {
-	if store == nil {
-		return nil, nil
-	}
-
+func AlarmWith(ctx context.Context, store storage.Backend, all map[string]settings.Settings, now time.Time) (*Alarm, error) {
 	s, err := readAlarmState(ctx, store)
 	if err == nil && s.Open() {
 		return &Alarm{FoundBy: s.foundBy(), FoundAt: s.Began, state: s.State}, nil
@@ -69,7 +65,7 @@ func AlarmWith(ctx context.Context, store yekbar.OperatorStore, all map[string]s
 }
 
 // RaiseAlarm stores the alarm, unless it already holds all effects. It pauses no effect.
-func RaiseAlarm(ctx context.Context, store yekbar.OperatorStore, foundBy string) error {
+func RaiseAlarm(ctx context.Context, store storage.Backend, foundBy string) error {
 	s, err := readAlarmState(ctx, store)
 	if err != nil || s.Open() && len(s.Marked) == 0 {
 		return err
@@ -78,12 +74,12 @@ func RaiseAlarm(ctx context.Context, store yekbar.OperatorStore, foundBy string)
 }
 
 // Release lets the effects go on whose calls a recovery has marked. The alarm holds all others.
-func (a *Alarm) Release(ctx context.Context, store yekbar.OperatorStore, marked []string, by yekbar.Actor) error {
+func (a *Alarm) Release(ctx context.Context, store storage.Backend, marked []string, by yekbar.Actor) error {
 	return alarmSubject.Write(ctx, store, State{Stage: Begun, Began: a.FoundAt, Names: []string{a.FoundBy}, Marked: marked}, by)
 }
 
 // EndAlarm ends the alarm in the audit log, if there is one. It resumes no effect.
-func EndAlarm(ctx context.Context, store yekbar.OperatorStore, by yekbar.Actor) error {
+func EndAlarm(ctx context.Context, store storage.Backend, by yekbar.Actor) error {
 	s, err := alarmSubject.Read(ctx, store)
 	if err != nil || !s.Open() {
 		return err
@@ -93,7 +89,7 @@ func EndAlarm(ctx context.Context, store yekbar.OperatorStore, by yekbar.Actor) 
 
 // JoinAlarm pauses an effect that the alarm holds. It leaves the pause of a person or of a recovery
 // as it is. A worker calls it at its start, and when the store refuses a call.
-func JoinAlarm(ctx context.Context, store yekbar.OperatorStore, effect string) error {
+func JoinAlarm(ctx context.Context, store storage.Backend, effect string) error {
 	s, err := readAlarmState(ctx, store)
 	switch {
 	case err != nil:
@@ -127,7 +123,7 @@ func JoinAlarm(ctx context.Context, store yekbar.OperatorStore, effect string) e
 
 // EndPause ends the pause that a command has made. If the alarm holds the effect, the pause
 // becomes the alarm's instead, and so ends with the alarm.
-func EndPause(ctx context.Context, store yekbar.OperatorStore, consumer string, by yekbar.Actor) (resumed bool, _ error) {
+func EndPause(ctx context.Context, store storage.Backend, consumer string, by yekbar.Actor) (resumed bool, _ error) {
 	err := store.SetPaused(ctx, consumer, false, by)
 	if errors.Is(err, yekbar.ErrRestoreAlarm) {
 		return false, store.SetPaused(ctx, consumer, true, settings.Alarm())
@@ -137,13 +133,13 @@ func EndPause(ctx context.Context, store yekbar.OperatorStore, consumer string, 
 
 // CheckResume is for a store's SetPaused. It returns yekbar.ErrRestoreAlarm if the alarm holds the
 // consumer.
-func CheckResume(ctx context.Context, store yekbar.OperatorStore, remembered settings.Store, consumer string) error {
-	alarm, err := ReadAlarm(ctx, store, remembered)
+func CheckResume(ctx context.Context, store storage.Backend, consumer string) error {
+	alarm, err := ReadAlarm(ctx, store)
 	if err != nil || alarm == nil {
 		return err
 	}
 
-	all, err := survey.Consumers(ctx, store)
+	all, err := store.ListConsumers(ctx)
 	if slices.ContainsFunc(all, func(c yekbar.ConsumerStatus) bool { return c.Name == consumer && alarm.Holds(c) }) {
 		return yekbar.ErrRestoreAlarm
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
-	"github.com/yekbar-go/yekbar/internal/records/survey"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // Earlier releases don't know the alarm's entries in the audit log. This file reads the alarms that
@@ -26,7 +26,7 @@ func (s alarmState) foundBy() string {
 	return s.Names[0]
 }
 
-func readAlarmState(ctx context.Context, store yekbar.OperatorStore) (s alarmState, err error) {
+func readAlarmState(ctx context.Context, store storage.Backend) (s alarmState, err error) {
 	s.State, err = alarmSubject.Read(ctx, store)
 	if err != nil || !s.Open() {
 		return s, err
@@ -61,7 +61,7 @@ func endsAlarm(e *yekbar.AuditEntry) bool {
 //
 // A person could deal with such an alarm by resuming the effects, which left it open. So it holds
 // only the effects that are still paused. If there is none, it lapses after settings.ReportedFor.
-func earlierAlarm(ctx context.Context, store yekbar.OperatorStore, all map[string]settings.Settings, now time.Time) (_ *Alarm, err error) {
+func earlierAlarm(ctx context.Context, store storage.Backend, all map[string]settings.Settings, now time.Time) (_ *Alarm, err error) {
 	var a Alarm
 	for _, name := range settings.WithOpenAlarm(all) {
 		if at := all[name].LostAt; at.After(a.FoundAt) {
@@ -79,8 +79,8 @@ func earlierAlarm(ctx context.Context, store yekbar.OperatorStore, all map[strin
 	return &a, err
 }
 
-func effectsPausedSince(ctx context.Context, store yekbar.OperatorStore, alarmAt time.Time) (names []string, _ error) {
-	all, err := survey.Consumers(ctx, store)
+func effectsPausedSince(ctx context.Context, store storage.Backend, alarmAt time.Time) (names []string, _ error) {
+	all, err := store.ListConsumers(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +101,7 @@ func effectsPausedSince(ctx context.Context, store yekbar.OperatorStore, alarmAt
 }
 
 // isPausedSince reports whether a paused effect has been paused ever since an alarm.
-func isPausedSince(ctx context.Context, store yekbar.OperatorStore, c yekbar.ConsumerStatus, alarmAt time.Time) (bool, error) {
+func isPausedSince(ctx context.Context, store storage.Backend, c yekbar.ConsumerStatus, alarmAt time.Time) (bool, error) {
 	cameWithAlarm := func(by yekbar.Actor, at time.Time) bool { return by == settings.Alarm() || !at.After(alarmAt) }
 	if cameWithAlarm(c.PausedBy, c.PausedAt) {
 		return true, nil

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // Tables that were loaded from a dump are a copy. The original may have made their waiting calls
@@ -16,27 +16,6 @@ import (
 //
 // Nobody writes this pause: it follows from the store's answer. So it holds before any process has
 // started, and for effects that the database doesn't know yet.
-
-// A CopyStore can tell whether its tables are a copy.
-type CopyStore interface {
-	// These two show whether the alarm of a restore is open, which changes the advice in a copy.
-	yekbar.OperatorStore
-	settings.Store
-
-	// IsCopy reports whether the tables were loaded from a dump, or by logical replication, and
-	// nobody has accepted that. It is false if the database has no sign of that.
-	IsCopy(ctx context.Context) (bool, error)
-	// AcceptCopy makes IsCopy false, until the tables are copied again.
-	AcceptCopy(ctx context.Context) error
-}
-
-// IsCopy asks a store that may be nil.
-func IsCopy(ctx context.Context, store CopyStore) (bool, error) {
-	if store == nil {
-		return false, nil
-	}
-	return store.IsCopy(ctx)
-}
 
 // What people are told about a copy.
 const (
@@ -59,7 +38,7 @@ func CopyActor() yekbar.Actor {
 // A CopyWatch knows whether the tables of one worker or relay are a copy. Its zero value has no
 // store, and finds none. It is safe for concurrent use.
 type CopyWatch struct {
-	Store    CopyStore
+	Store    storage.Backend
 	answer   atomic.Pointer[bool] // nil before the first answer
 	hasAlarm atomic.Bool          // the alarm of a restore is open in the copy
 }
@@ -67,7 +46,11 @@ type CopyWatch struct {
 // Ask asks the store. A dump can be loaded under a running process. So call Ask after each read of
 // calls or messages, and before you act on them.
 func (w *CopyWatch) Ask(ctx context.Context) (isCopy bool, err error) {
-	isCopy, err = IsCopy(ctx, w.Store)
+	if w.Store == nil {
+		return false, nil
+	}
+
+	isCopy, err = w.Store.IsCopy(ctx)
 	if isCopy {
 		w.askForAlarm(ctx)
 	}
@@ -102,7 +85,7 @@ func (w *CopyWatch) Problem() error {
 
 // askForAlarm ignores errors, because the answer only chooses a text.
 func (w *CopyWatch) askForAlarm(ctx context.Context) {
-	if alarm, err := ReadAlarm(ctx, w.Store, w.Store); err == nil {
+	if alarm, err := ReadAlarm(ctx, w.Store); err == nil {
 		w.hasAlarm.Store(alarm != nil)
 	}
 }

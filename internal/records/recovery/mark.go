@@ -1,7 +1,6 @@
 package recovery
 
 import (
-	"context"
 	"errors"
 	"time"
 
@@ -28,13 +27,6 @@ func SameKeysSince(mark string) (since time.Time, same bool) {
 
 // ErrUnknown is the error of a marked effect that a person must resolve.
 var ErrUnknown = errors.New("the call may have been made before the database was restored, also with another idempotency key. Search the destination by customer and not by key, then resolve it with yekbar effects resolve")
-
-// A CallStore records calls that the database has forgotten.
-type CallStore interface {
-	// AssumeCalledSince records that the call of a held effect may have begun at any time
-	// from since until now. It changes nothing if the effect has an answer, or is not held.
-	AssumeCalledSince(ctx context.Context, consumer, messageID string, since time.Time) error
-}
 
 // Assume is for a CallStore. It returns the record that AssumeCalledSince stores.
 func Assume(c storage.EffectCalls, since time.Time) storage.EffectCalls {

@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/run/mark"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // A Subject is a command that keeps a [State] between its runs. Its value is the message ID of
@@ -58,7 +59,7 @@ func (s State) Open() bool { return s.Stage == Begun || s.Stage == Rewound }
 func (s State) Holds(consumer string) bool { return s.Open() && !slices.Contains(s.Marked, consumer) }
 
 // Read returns the present state.
-func (j Subject) Read(ctx context.Context, store yekbar.OperatorStore) (s State, err error) {
+func (j Subject) Read(ctx context.Context, store storage.Backend) (s State, err error) {
 	for e, err := range store.Audit(ctx, yekbar.AuditFilter{Consumer: audit.Everyone, MessageID: string(j), Limit: 1}) {
 		if err != nil || e.Action != string(j) {
 			return s, err
@@ -79,7 +80,7 @@ func (j Subject) parse(detail []byte) (s State, _ error) {
 }
 
 // Write replaces the state.
-func (j Subject) Write(ctx context.Context, store yekbar.OperatorStore, s State, by yekbar.Actor) error {
+func (j Subject) Write(ctx context.Context, store storage.Backend, s State, by yekbar.Actor) error {
 	detail, err := json.Marshal(s)
 	if err != nil {
 		return err
@@ -89,7 +90,7 @@ func (j Subject) Write(ctx context.Context, store yekbar.OperatorStore, s State,
 
 // Pause pauses a consumer. The reason names the subject, and moves with the pause if the
 // consumer is renamed.
-func (j Subject) Pause(ctx context.Context, store yekbar.OperatorStore, consumer string, by yekbar.Actor) error {
+func (j Subject) Pause(ctx context.Context, store storage.Backend, consumer string, by yekbar.Actor) error {
 	by.Reason = j.prefix() + by.Reason
 	return store.SetPaused(ctx, consumer, true, by)
 }
@@ -111,7 +112,7 @@ var ErrNotPaused = errors.New("the consumer could not be paused")
 
 // Join pauses a consumer that the command could not pause, because the database did not
 // know it yet. Every worker calls it at its start.
-func (j Subject) Join(ctx context.Context, store yekbar.OperatorStore, consumer string) error {
+func (j Subject) Join(ctx context.Context, store storage.Backend, consumer string) error {
 	s, err := j.Read(ctx, store)
 	if err != nil || s.Stage == "" {
 		return err
@@ -148,7 +149,7 @@ func (j Subject) Join(ctx context.Context, store yekbar.OperatorStore, consumer 
 }
 
 // resumedAfter reports whether a person has resumed a consumer after an entry of the audit log.
-func resumedAfter(ctx context.Context, store yekbar.OperatorStore, consumer string, entry int64) (bool, error) {
+func resumedAfter(ctx context.Context, store storage.Backend, consumer string, entry int64) (bool, error) {
 	for e, err := range store.Audit(ctx, yekbar.AuditFilter{Consumer: consumer, NoDetail: true}) {
 		if err != nil || e.ID < entry {
 			return false, err

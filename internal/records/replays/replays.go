@@ -1,4 +1,4 @@
-// Package replays has the rules of storage.ReplayStore that all stores share.
+// Package replays has the rules of storage.Backend that all stores share.
 package replays
 
 import (
@@ -27,7 +27,7 @@ func Validate(r storage.BulkReplay, by yekbar.Actor) error {
 // Takes reports whether r replays h, unless the batch has replayed it before. h needs
 // only its MessageID and the fields of its HoldVersion.
 func Takes(r storage.BulkReplay, h *yekbar.HeldMessage) bool {
-	return h.State == yekbar.StateDead && h.Position <= r.End && r.Messages[h.MessageID] == h.HoldVersion() &&
+	return h.State == yekbar.StateDead && h.Position <= r.End && r.Messages[h.MessageID] == storage.HoldVersion(h) &&
 		!refuse.BulkReplay(h.Reason)
 }
 

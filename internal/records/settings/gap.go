@@ -5,7 +5,6 @@ import (
 	"maps"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/takeover"
 )
 
@@ -17,10 +16,17 @@ type Gap struct {
 	To   map[string]string `json:"to,omitempty"`   // the broker's positions
 }
 
+// A positionStore is the part of storage.Backend that Accept needs. That package imports this one.
+type positionStore interface {
+	Store
+	Positions(ctx context.Context, consumer string) (map[string]string, error)
+	SavePositions(ctx context.Context, consumer string, positions map[string]string) error
+}
+
 // Accept moves the consumer's stored positions to the end of the gap, so that its workers start.
 // It may be repeated.
-func (g Gap) Accept(ctx context.Context, positions yekbar.PositionStore, store Store, consumer string) error {
-	saved, err := positions.Positions(ctx, consumer)
+func (g Gap) Accept(ctx context.Context, store positionStore, consumer string) error {
+	saved, err := store.Positions(ctx, consumer)
 	if err != nil {
 		return err
 	}
@@ -29,11 +35,11 @@ func (g Gap) Accept(ctx context.Context, positions yekbar.PositionStore, store S
 	if !maps.Equal(saved, g.From) { // another worker has gone on meanwhile
 		maps.Copy(to, takeover.Passed(saved, g.To))
 	}
-	if err := positions.SavePositions(ctx, consumer, to); err != nil {
+	if err := store.SavePositions(ctx, consumer, to); err != nil {
 		return err
 	}
 
-	return Change(ctx, store, consumer, func(s *Settings, _ time.Time) {
+	return store.ChangeSettings(ctx, consumer, func(s *Settings, _ time.Time) {
 		s.Gap = Gap{}
 		s.Accepted = g.To
 	})

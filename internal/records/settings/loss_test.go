@@ -3,6 +3,7 @@ package settings_test
 import (
 	"context"
 	"errors"
+	"maps"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -10,14 +11,16 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/internal/parts/claims"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
-	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -113,15 +116,34 @@ func TestARestorePausesTheEffects(t *testing.T) {
 
 // failingOver loses the consumer's claims under a running worker.
 type failingOver struct {
-	*memstore.Store
+	*memtest.Store
 	lost atomic.Bool
 }
 
+func (s *failingOver) hasLost(consumer string) bool { return s.lost.Load() && consumer == "stock" }
+
 func (s *failingOver) Claim(ctx context.Context, consumer, id string) (yekbar.Claimed, error) {
-	if s.lost.Load() && consumer == "stock" {
+	if s.hasLost(consumer) {
 		return yekbar.Claimed{}, yekbar.ErrNoClaim
 	}
 	return s.Store.Claim(ctx, consumer, id)
+}
+
+func (s *failingOver) Trail() trail.Reader { return failingOverTrail{s.Store.Trail(), s} }
+
+type failingOverTrail struct {
+	trail.Reader
+	store *failingOver
+}
+
+func (r failingOverTrail) Claims(ctx context.Context, keys []trail.ClaimKey) (map[trail.ClaimKey]trail.Claim, error) {
+	found, err := r.Reader.Claims(ctx, keys)
+	maps.DeleteFunc(found, func(key trail.ClaimKey, _ trail.Claim) bool { return r.store.hasLost(key.Consumer) })
+	return found, err
+}
+
+func (r failingOverTrail) ClaimsOnBeat(ctx context.Context, keys []trail.ClaimKey) (map[trail.ClaimKey]trail.Claim, error) {
+	return r.Claims(ctx, keys)
 }
 
 func TestALossOutlastsARestart(t *testing.T) {
@@ -177,13 +199,13 @@ func TestOtherGapsPauseNothing(t *testing.T) {
 			s.run(release{config: yekbar.Config{ID: func(*yekbar.Message) (string, string, error) { return "", "", errors.New("no registry") }}})
 			for h, err := range s.store.Held(s.Context(), yekbar.HeldFilter{Consumer: "stock", Limit: 1}) {
 				must.Succeed(s, err)
-				must.Succeed(s, s.store.Discard(s.Context(), "stock", h.MessageID, ada))
+				must.Succeed(s, s.store.Discard(s.Context(), "stock", h.MessageID, storage.AnyVersion, ada))
 			}
 			must.Succeed(s, s.store.SavePositions(s.Context(), "stock", map[string]string{"orders": "3"}))
 			s.wantLog(s.run(first), "")
 		},
 		"a first takeover": func(s *site) {
-			s.store = memstore.New()
+			s.store = memtest.New()
 			s.wantRefusal(s.run(release{consumer: "mail"}), "TakesOver")
 		},
 	} {
@@ -202,7 +224,7 @@ func (s *site) acceptGap() {
 		From: must.Get(s.store.Positions(s.Context(), "stock")),
 		To:   must.Get(s.positioner().Positions(s.Context())),
 	}
-	must.Succeed(s, gap.Accept(s.Context(), s.store, s.store, "stock"))
+	must.Succeed(s, gap.Accept(s.Context(), s.store, "stock"))
 }
 
 // The saved position is the end of an accepted gap, so the message before it has no claim.
@@ -252,7 +274,7 @@ func TestPrunedClaimsAreNoLoss(t *testing.T) {
 		},
 		"after the position, which a killed worker has not stored": func(s *site, waiting broker.Delivery) {
 			must.Succeed(s, waiting.Ack(s.Context()))
-			if c := doctor.Compare(s.Context(), "stock", s.broker.Source("orders"), abilities.Of(s.store)); c.Missing != "" || !c.OthersHaveClaims {
+			if c := doctor.Compare(s.Context(), "stock", s.broker.Source("orders"), whole.Backend(s.store)); c.Missing != "" || !c.OthersHaveClaims {
 				s.Errorf("doctor finds %+v", c)
 			}
 			s.wantLog(s.run(short), "")

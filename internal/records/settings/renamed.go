@@ -10,7 +10,7 @@ import (
 // RenameNotice is the time between the pause of a former name and the move of its claims.
 const RenameNotice = 6 * time.Second
 
-// ErrMoveWaits is the error of Register between these two. See yekbar.Registration.PauseFirst.
+// ErrMoveWaits is the error of Register between these two. See storage.Registration.PauseFirst.
 var ErrMoveWaits = fmt.Errorf("%w: the claims of a former name have not moved yet", yekbar.ErrTransient)
 
 // Renamed returns the actor that pauses a former name. The pause stops a worker of any

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -13,7 +12,9 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/internal/parts/claims"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -86,7 +87,7 @@ func TestARollingRename(t *testing.T) {
 		s.pass(time.Second)
 		store.cut.Store(true)
 		s.pass(61500 * time.Millisecond)
-		must.Succeed(s, s.store.Register(s.Context(), yekbar.Registration{Consumer: "inventory", FormerNames: []string{"stock"}}))
+		must.Succeed(s, s.store.Register(s.Context(), storage.Registration{Consumer: "inventory", FormerNames: []string{"stock"}}))
 		store.cut.Store(false)
 		s.order(1, 1)
 		s.pass(time.Minute)
@@ -99,7 +100,7 @@ func TestARollingRename(t *testing.T) {
 			old := s.start(release{})
 			s.order(4, 3+orders)
 			s.pass(5 * time.Second)
-			must.Succeed(s, s.store.Register(s.Context(), yekbar.Registration{Consumer: "inventory", FormerNames: []string{"stock"}}))
+			must.Succeed(s, s.store.Register(s.Context(), storage.Registration{Consumer: "inventory", FormerNames: []string{"stock"}}))
 			s.pass(2 * time.Second)
 			s.order(1, 3)
 			s.pass(time.Minute)
@@ -190,7 +191,7 @@ func TestOnlyALastDeliveryIsParkedUnderAFormerName(t *testing.T) {
 			s.pass(time.Second)
 			store.cut.Store(true)
 			s.pass(10 * time.Second)
-			must.Succeed(s, s.store.Register(s.Context(), yekbar.Registration{Consumer: "inventory", FormerNames: []string{"stock"}}))
+			must.Succeed(s, s.store.Register(s.Context(), storage.Registration{Consumer: "inventory", FormerNames: []string{"stock"}}))
 			store.cut.Store(false)
 			must.Succeed(s, other.Close(s.Context()))
 			s.pass(time.Minute)
@@ -232,7 +233,7 @@ type movesAfterAttempt struct{ cutOff }
 func (s *movesAfterAttempt) Attempt(ctx context.Context, claims []yekbar.Claim, f func(context.Context, tx, []int) error) ([]yekbar.Claimed, error) {
 	found, err := s.Store.Attempt(ctx, claims, f)
 	if err == nil && s.cut.Swap(false) {
-		err = s.Register(ctx, yekbar.Registration{Consumer: "inventory", FormerNames: []string{"stock"}})
+		err = s.Register(ctx, storage.Registration{Consumer: "inventory", FormerNames: []string{"stock"}})
 	}
 	return found, err
 }
@@ -259,14 +260,14 @@ func TestARenameWaitsForAnOpenClaim(t *testing.T) {
 }
 
 // To a blind store, all workers seem to have ended a day ago.
-type blind struct{ *memstore.Store }
+type blind struct{ *memtest.Store }
 
 func (blind) MinuteClock(context.Context) (time.Time, error) {
 	return time.Now().Add(24 * time.Hour), nil
 }
 
 type cutOff struct {
-	*memstore.Store
+	*memtest.Store
 	cut atomic.Bool
 }
 
@@ -315,26 +316,15 @@ func TestTwoConsumersOfOneQueue(t *testing.T) {
 		s.pass(time.Minute)
 		s.wantRefusal(b, cure)
 		s.wantLog(a, "")
-		must.Succeed(s, s.store.Register(s.Context(), yekbar.Registration{Consumer: "mail", Subscription: "its own"}))
+		must.Succeed(s, s.store.Register(s.Context(), storage.Registration{Consumer: "mail", Subscription: "its own"}))
 	})
 }
 
 func (s slowSource) QueueIDs() []string { return s.Source.(broker.Distinct).QueueIDs() }
 
-type unwrapping struct{ yekbar.Store[tx] }
-
-func (u unwrapping) Unwrap() any { return u.Store }
-
-func TestAWrapperWithoutUnwrap(t *testing.T) {
-	onSite(t, "is refused", func(s *site) {
-		_, err := yekbar.NewConsumer("stock", struct{ yekbar.Store[tx] }{s.store}, book, yekbar.Config{})
-		for _, text := range []string{"Unwrap", "dead letters", "pauses", "standby"} {
-			if err == nil || !strings.Contains(err.Error(), text) {
-				s.Errorf("got %v, want a refusal with %q", err, text)
-			}
-		}
-
-		c, err := yekbar.NewConsumer("stock", unwrapping{s.store}, book, yekbar.Config{})
+func TestAWrapperNeedsNoUnwrapOfItsOwn(t *testing.T) {
+	onSite(t, "for a rename", func(s *site) {
+		c, err := yekbar.NewConsumer("stock", struct{ yekbar.Store[tx] }{memstore.New()}, book, yekbar.Config{})
 		must.Succeed(s, err)
 		_, err = worker.New(s.broker.Source("orders"), c, worker.Config{FormerNames: []string{"old"}})
 		must.Succeed(s, err)

@@ -18,6 +18,7 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/service"
@@ -35,7 +36,7 @@ var ada = yekbar.Actor{Name: "ada", Reason: "a test"}
 // A site is a database, a broker and a payment provider.
 type site struct {
 	*testing.T
-	store  *memstore.Store
+	store  *memtest.Store
 	broker *membroker.Broker
 
 	mu      sync.Mutex
@@ -46,7 +47,7 @@ func onSite(t *testing.T, name string, test func(*site)) {
 	t.Run(name, func(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
-			test(&site{T: t, store: memstore.New(), broker: newBroker(), charges: map[string]int{}})
+			test(&site{T: t, store: memtest.New(), broker: newBroker(), charges: map[string]int{}})
 		})
 	})
 }

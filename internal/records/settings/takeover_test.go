@@ -169,7 +169,7 @@ func TestARewindBehindAnImportWarns(t *testing.T) {
 		for _, id := range []string{"1", "2"} {
 			must.Get(consumer.Process(s.Context(), &yekbar.Message{ID: id, Topic: "orders"}))
 		}
-		must.Succeed(s, settings.Change(s.Context(), s.store, "stock", func(c *settings.Settings, _ time.Time) { c.Import.WithoutSource = true }))
+		must.Succeed(s, s.store.ChangeSettings(s.Context(), "stock", func(c *settings.Settings, _ time.Time) { c.Import.WithoutSource = true }))
 
 		s.order(3, 3)
 		s.wantLog(s.run(release{}), "")

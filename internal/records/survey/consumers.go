@@ -1,8 +1,5 @@
 // Package survey gives a worker the consumers and the counts of held messages, at a cost
 // that doesn't grow with the tables.
-//
-// It uses a storage.Surveyor only if that is the very store which has the slower method. A
-// wrapper that has only the slower method is asked, and not the store behind it.
 package survey
 
 import (
@@ -14,17 +11,9 @@ import (
 	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-// Consumers returns all consumers. Their counts of held messages may be missing.
-func Consumers(ctx context.Context, store yekbar.OperatorStore) ([]yekbar.ConsumerStatus, error) {
-	if s, ok := store.(storage.Surveyor); ok {
-		return s.ListConsumers(ctx)
-	}
-	return store.Consumers(ctx)
-}
-
 // Watermark returns a consumer's watermark, and doesn't advance it.
-func Watermark(ctx context.Context, store yekbar.OperatorStore, consumer string) (time.Time, error) {
-	all, err := Consumers(ctx, store)
+func Watermark(ctx context.Context, store storage.Backend, consumer string) (time.Time, error) {
+	all, err := store.ListConsumers(ctx)
 	for _, c := range all {
 		if c.Name == consumer {
 			return c.Watermark, err
@@ -37,7 +26,7 @@ func Watermark(ctx context.Context, store yekbar.OperatorStore, consumer string)
 const removalLook = 1000
 
 // RemovedSince reports whether a person has confirmed a consumer's removal after its last sign of life.
-func RemovedSince(ctx context.Context, store yekbar.OperatorStore, consumer string, seenAt time.Time) (bool, error) {
+func RemovedSince(ctx context.Context, store storage.Backend, consumer string, seenAt time.Time) (bool, error) {
 	for e, err := range store.Audit(ctx, yekbar.AuditFilter{Consumer: consumer, NoDetail: true, Limit: removalLook}) {
 		if err != nil || e.At.Before(seenAt) {
 			return false, err

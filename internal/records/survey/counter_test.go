@@ -9,39 +9,38 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/records/survey"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 // A lab has a Counter that reads 10 rows at once.
 type lab struct {
 	*testing.T
 	*survey.Counter
-	store *memstore.Store
+	store *memtest.Store
 }
 
-func newLab(t *testing.T, wrap func(*memstore.Store) any) lab {
-	store := memstore.New()
-	l := lab{t, survey.NewCounter(abilities.Of(wrap(store)).Counter, "shop"), store}
+func newLab(t *testing.T, wrap func(*memtest.Store) storage.Backend) lab {
+	store := memtest.New()
+	l := lab{t, survey.NewCounter(wrap(store), "shop"), store}
 	l.SetLimit(10)
 	return l
 }
 
-func plain(s *memstore.Store) any { return s }
+func plain(s *memtest.Store) storage.Backend { return s }
 
 func (l lab) hold(n int, state yekbar.State, reason string, delay time.Duration) {
 	for i := range n {
 		h := &yekbar.HeldMessage{Consumer: "shop", MessageID: fmt.Sprint(reason, i), State: state, Reason: reason, Delay: delay}
-		if _, err := l.store.Hold(l.Context(), h); err != nil {
+		if _, err := l.store.Hold(l.Context(), h, storage.AnyVersion); err != nil {
 			l.Fatal(err)
 		}
 	}
 }
 
 func (l lab) discard(id string) {
-	if err := l.store.Discard(l.Context(), "shop", id, yekbar.Actor{Name: "ada", Reason: "a test"}); err != nil {
+	if err := l.store.Discard(l.Context(), "shop", id, storage.AnyVersion, yekbar.Actor{Name: "ada", Reason: "a test"}); err != nil {
 		l.Fatal(err)
 	}
 }
@@ -58,14 +57,14 @@ func (l lab) count(times int) (n survey.Counts) {
 }
 
 // A blindStore has only the sample: the wrong twin of the walk.
-type blindStore struct{ *memstore.Store }
+type blindStore struct{ *memtest.Store }
 
 func (blindStore) Heads(context.Context, storage.HeadFilter) iter.Seq2[*storage.Head, error] {
 	return func(func(*storage.Head, error) bool) {}
 }
 
 func TestTheWalkFindsWhatTheSampleHides(t *testing.T) {
-	for walks, wrap := range map[bool]func(*memstore.Store) any{true: plain, false: func(s *memstore.Store) any { return blindStore{s} }} {
+	for walks, wrap := range map[bool]func(*memtest.Store) storage.Backend{true: plain, false: func(s *memtest.Store) storage.Backend { return blindStore{s} }} {
 		synctest.Test(t, func(t *testing.T) {
 			l, old := newLab(t, wrap), time.Now()
 			l.hold(1, yekbar.StateParked, yekbar.ReasonPlanned, 24*time.Hour)
@@ -112,19 +111,5 @@ func TestASmallStateIsExactAndADeathShowsAtOnce(t *testing.T) {
 		if n := l.count(1); n.Reasons[yekbar.ReasonUnknown] != 1 {
 			t.Fatalf("a message died behind the walk: %+v", n)
 		}
-	}
-}
-
-type wrapper struct{ store any }
-
-func (w wrapper) Unwrap() any { return w.store }
-
-func (wrapper) CountHeld(context.Context, string) (yekbar.ConsumerStatus, error) {
-	return yekbar.ConsumerStatus{Reasons: map[string]int64{"wrapped": 1}}, nil
-}
-
-func TestAWrapperThatCountsIsAsked(t *testing.T) {
-	if n := newLab(t, func(s *memstore.Store) any { return wrapper{s} }).count(1); n.Reasons["wrapped"] != 1 {
-		t.Errorf("the counts are %+v, want those of the wrapper", n)
 	}
 }

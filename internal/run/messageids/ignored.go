@@ -12,3 +12,7 @@ const (
 
 // IsIgnored reports whether the result of a claim is such a note.
 func IsIgnored(result []byte) bool { return bytes.HasPrefix(result, []byte(Ignored)) }
+
+// Erased stands in the place of a result that yekbar erase has removed, so that a repeat needs no
+// further query. It is stored, too.
+const Erased = "yekbar: this result was erased"

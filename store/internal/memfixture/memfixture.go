@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/store/storetest"
 )
@@ -21,24 +22,23 @@ type tx = *memstore.Tx
 // New returns an instance over a new memstore.
 func New(testing.TB) *storetest.Instance[tx] {
 	s := memstore.NewWith(memstore.Config{Links: true})
-	i := Over(func() *memstore.Store { return s })
+	i := Over(memtest.Of(s))
 	i.Store = s
 	i.Linked = s
 	return i
 }
 
-// Over returns an instance, without a Store, whose data are in what current
-// returns at the moment.
-func Over(current func() *memstore.Store) *storetest.Instance[tx] {
+// Over returns an instance, without a Store, whose data are in s.
+func Over(s *memtest.Store) *storetest.Instance[tx] {
 	return &storetest.Instance[tx]{
 		Add:    func(_ context.Context, tx tx, key string, n int) error { return Add(tx, key, n) },
 		Insert: func(_ context.Context, tx tx, key string) error { return tx.Insert(key, []byte("1")) },
 		Read: func(_ context.Context, key string) (int, error) {
-			v, _ := current().Get(key)
+			v, _ := s.Get(key)
 			return number(v)
 		},
 		Begin: func(ctx context.Context) (tx, func(context.Context, bool) error, error) {
-			tx, err := current().Begin(ctx)
+			tx, err := s.Begin(ctx)
 			return tx, func(ctx context.Context, commit bool) error {
 				if commit {
 					return tx.Commit(ctx)
@@ -46,9 +46,9 @@ func Over(current func() *memstore.Store) *storetest.Instance[tx] {
 				return tx.Rollback()
 			}, err
 		},
-		Claims: func(context.Context) (int, error) { return current().Claims(), nil },
+		Claims: func(context.Context) (int, error) { return s.Claims(), nil },
 		Held: func(ctx context.Context) (n int, _ error) {
-			for _, err := range current().Held(ctx, yekbar.HeldFilter{}) {
+			for _, err := range s.Held(ctx, yekbar.HeldFilter{}) {
 				if err != nil {
 					return 0, err
 				}
@@ -56,9 +56,9 @@ func Over(current func() *memstore.Store) *storetest.Instance[tx] {
 			}
 			return n, nil
 		},
-		Later:     func(_ context.Context, d time.Duration) error { current().Later(d); return nil },
+		Later:     func(_ context.Context, d time.Duration) error { s.Later(d); return nil },
 		Savepoint: savepoint,
-		Blocked:   func(ctx context.Context, n int) error { return current().AwaitWaiters(ctx, n) },
+		Blocked:   func(ctx context.Context, n int) error { return s.AwaitWaiters(ctx, n) },
 		Exec:      func(_ context.Context, tx tx, sql string) error { return exec(tx, sql) },
 		Ends: map[string]func(context.Context, tx) error{
 			"Commit":   func(ctx context.Context, tx tx) error { return tx.Commit(ctx) },

@@ -163,7 +163,6 @@ func runStoppedShop(ctx context.Context, c stoppedShop, orders <-chan string) er
 type shopStore[Tx any] interface {
 	yekbar.Store[Tx]
 	Migrate(context.Context) error
-	InTx(context.Context, func(context.Context, Tx) error) error
 }
 
 // serveOrders sends each order through the outbox, a consumer and an effect. One failure makes

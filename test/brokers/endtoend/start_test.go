@@ -24,6 +24,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
 	"github.com/yekbar-go/yekbar/broker/sqsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/outbox"
@@ -106,7 +107,7 @@ func TestAServiceStartsBeforeItsBroker(t *testing.T) {
 			server.Host = way.Address()
 			way.Down()
 
-			store, began := memstore.New(), time.Now()
+			store, began := memtest.New(), time.Now()
 			s := service.New(store, quietAPI)
 			from, to := adapter.open(t.Context(), s, server.String(), queue)
 			box := s.Outbox(to, outbox.Config{}, outbox.RelayConfig{})
@@ -145,7 +146,7 @@ func TestAServiceDoesNotWaitWithAWrongURL(t *testing.T) {
 			succeed(t, err)
 			server.User = url.UserPassword("nobody", "s3cr3t")
 			for _, server.Scheme = range []string{server.Scheme, cmp.Or(adapter.secure, "other")} {
-				s := service.New(memstore.New(), quietAPI)
+				s := service.New(memtest.New(), quietAPI)
 				from, to := adapter.open(t.Context(), s, server.String(), "orders")
 				if from != nil || to != nil || strings.Contains(s.Err().Error(), "s3cr3t") {
 					t.Errorf("%s: got the source %T, the publisher %T, and %v", server.Scheme, from, to, errors.Join(s.Err(), s.Health()))

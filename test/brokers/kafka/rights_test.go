@@ -14,7 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
-	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -167,7 +167,7 @@ func (s *subscription) rebalanceWithout(t *testing.T, right brokersuite.Right, o
 	if options == "" {
 		options = "&session=15s" // without the group's right, the member can't say that it leaves
 	}
-	store := memstore.New()
+	store := memtest.New()
 	leaving := s.sourceByURL(t, options)
 	w := brokersuite.StartWorker(t, s.sourceByURL(t, options), store, yekbar.Config{}, nil)
 	other := brokersuite.StartWorker(t, leaving, store, yekbar.Config{}, nil)

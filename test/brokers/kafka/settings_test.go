@@ -11,7 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
-	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -45,7 +45,7 @@ func TestWorkerWarnsOfUnlimitedTopics(t *testing.T) {
 	} {
 		s := newSubscription(t, brokerAddresses(servers.Kafka(t)), kafkabroker.TopicConfig{Settings: map[string]string{setting: values.unlimited}})
 		source := s.source(t)
-		w := brokersuite.StartWorker(t, source, memstore.New(), yekbar.Config{}, nil)
+		w := brokersuite.StartWorker(t, source, memtest.New(), yekbar.Config{}, nil)
 		w.Await(t, "a healthy worker with the warning", func() bool {
 			return w.Log.Has(setting+"="+values.unlimited) && len(w.Warnings()) == 1 && w.Health() == nil
 		})

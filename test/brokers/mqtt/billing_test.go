@@ -18,6 +18,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/mqttbroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/records/losses"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
@@ -189,7 +190,7 @@ func TestABillingRun(t *testing.T) {
 	for h, err := range store.Held(t.Context(), yekbar.HeldFilter{}) {
 		t.Errorf("the message %s is held as %s", must.Get(h, err).MessageID, h.Reason)
 	}
-	if all := must.Get(losses.Read(t.Context(), store)); len(all) > 0 {
+	if all := must.Get(losses.Read(t.Context(), whole.Backend(store))); len(all) > 0 {
 		t.Errorf("losses are reported: %v", all)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
@@ -33,7 +34,7 @@ func TestEachDeviceGetsItsDeadLetter(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	store := memstore.New()
+	store := memtest.New()
 	consumer := must.Get(yekbar.NewConsumer("doors", store, yekbar.Ignore[*memstore.Tx], yekbar.Config{Scope: yekbar.ScopeTopic}))
 	w := must.Get(worker.New(source, consumer, worker.Config{Logger: slog.New(slog.DiscardHandler)}))
 	ctx, cancel := context.WithCancel(t.Context())

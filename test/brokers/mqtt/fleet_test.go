@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/mqttbroker"
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/losses"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -25,7 +26,7 @@ import (
 // fields between starts, as a deploy would.
 type fleet struct {
 	*testing.T
-	store  *memstore.Store
+	store  *memtest.Store
 	server string
 	topic  string // also the start of each client ID
 
@@ -44,7 +45,7 @@ type fleet struct {
 func newFleet(t *testing.T, server string) *fleet {
 	topic := servers.UniqueName("orders")
 	return &fleet{
-		T: t, store: memstore.New(), server: server, topic: topic,
+		T: t, store: memtest.New(), server: server, topic: topic,
 		consumer: "inventory", filter: topic, config: yekbar.Config{Scope: yekbar.ScopeGlobal}, before: func(*yekbar.Message) {},
 	}
 }

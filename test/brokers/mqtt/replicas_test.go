@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/mqttbroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -186,7 +187,7 @@ func TestAGroupOfTheReleaseEndsWithoutAStep(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, servers.Mosquitto(t))
 	earlier := must.Get(mqttbroker.OpenSource(withTimeout(t), f.url(1)+"&group=inventory"))
-	registration := yekbar.Registration{Consumer: f.consumer, Subscription: earlier.Capabilities().Subscription}
+	registration := storage.Registration{Consumer: f.consumer, Subscription: earlier.Capabilities().Subscription}
 	must.Succeed(t, f.store.Register(t.Context(), registration))
 	closeInTime(t, earlier)
 	f.send(5)

@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/mqttbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -118,11 +119,18 @@ func TestCloseWithBacklog(t *testing.T) {
 	}
 }
 
-// storeWithoutParking is a store that can't keep failed messages, so that they stay
-// with the broker.
-type storeWithoutParking struct{ yekbar.Store[*memstore.Tx] }
+// A storeThatRefusesToPark keeps no failed message, so that it stays with the broker.
+type storeThatRefusesToPark struct{ *memtest.Store }
 
-func (storeWithoutParking) Unwrap() any { return nil }
+var errNotParked = errors.New("the message is not parked, as told")
+
+func (storeThatRefusesToPark) Hold(context.Context, *yekbar.HeldMessage, yekbar.Version) (bool, error) {
+	return false, errNotParked
+}
+
+func (storeThatRefusesToPark) ParkAll(context.Context, []*yekbar.HeldMessage, time.Duration) ([]yekbar.Claimed, error) {
+	return nil, errNotParked
+}
 
 // A message whose handler panics is not acknowledged.
 func TestPanicIsNotAcknowledged(t *testing.T) {
@@ -133,7 +141,7 @@ func TestPanicIsNotAcknowledged(t *testing.T) {
 	publish(t, publisher(t, url), c.Filters[0], 1, 1)
 	var panics atomic.Int64
 	seen := make(chan struct{}, 100)
-	consumer, err := yekbar.NewConsumer("inventory", storeWithoutParking{memstore.New()}, func(context.Context, *memstore.Tx, *yekbar.Message) error {
+	consumer, err := yekbar.NewConsumer("inventory", storeThatRefusesToPark{memtest.New()}, func(context.Context, *memstore.Tx, *yekbar.Message) error {
 		panics.Add(1)
 		seen <- struct{}{}
 		panic("as told")

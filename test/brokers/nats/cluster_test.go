@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
@@ -38,7 +39,7 @@ func TestClusterLosesServers(t *testing.T) {
 		t.Fatal(err)
 	}
 	effects := &effects{of: map[string]int{}}
-	consumer, err := yekbar.NewConsumer("inventory", memstore.New(), func(_ context.Context, _ *memstore.Tx, m *yekbar.Message) error {
+	consumer, err := yekbar.NewConsumer("inventory", memtest.New(), func(_ context.Context, _ *memstore.Tx, m *yekbar.Message) error {
 		effects.add(m.ID)
 		return nil
 	}, yekbar.Config{Retention: yekbar.KeepForever})

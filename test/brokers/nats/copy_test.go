@@ -7,8 +7,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -52,9 +52,9 @@ func (s *subscription) backUp(t *testing.T) (restore func()) {
 
 // afterTakeover returns a subscription whose first ten messages are those of an old service. The
 // database has the claims of three more.
-func afterTakeover(t *testing.T) (*subscription, *memstore.Store) {
+func afterTakeover(t *testing.T) (*subscription, *memtest.Store) {
 	t.Helper()
-	s, store := afterOldMessages(t, jetstream.DeliverAllPolicy), memstore.New()
+	s, store := afterOldMessages(t, jetstream.DeliverAllPolicy), memtest.New()
 	old := s.source(t)
 	brokersuite.Ack(t, brokersuite.Receive(t, old, 10)...)
 	brokersuite.CloseSource(t, old)

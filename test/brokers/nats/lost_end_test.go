@@ -10,8 +10,8 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -174,7 +174,7 @@ func TestTwoWorkersGoOnAfterAPowerCut(t *testing.T) {
 	t.Parallel()
 	s := newCutStream(t, servers.Options{Version: servers.Oldest}, jetstream.LimitsPolicy)
 	handled := &effects{of: map[string]int{}}
-	store := memstore.New()
+	store := memtest.New()
 	for range 2 {
 		process := *s.subscription
 		process.js = connectNATS(t, s.server.URL())

@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/worker"
@@ -27,7 +27,7 @@ func (s *subscription) replaceConsumer(t testing.TB, c jetstream.ConsumerConfig)
 }
 
 // runBriefly runs a worker until it has started or was refused.
-func (s *subscription) runBriefly(t testing.TB, store *memstore.Store) error {
+func (s *subscription) runBriefly(t testing.TB, store *memtest.Store) error {
 	t.Helper()
 	var log brokersuite.Log
 	w := must.Get(worker.New(s.source(t), countingConsumer(t, store), worker.Config{Logger: log.Logger()}))
@@ -47,19 +47,19 @@ func (s *subscription) runBriefly(t testing.TB, store *memstore.Store) error {
 	return w.Run(ctx)
 }
 
-func (s *subscription) wantStart(t testing.TB, store *memstore.Store) {
+func (s *subscription) wantStart(t testing.TB, store *memtest.Store) {
 	t.Helper()
 	must.Succeed(t, s.runBriefly(t, store))
 }
 
-func (s *subscription) wantBehind(t testing.TB, store *memstore.Store) {
+func (s *subscription) wantBehind(t testing.TB, store *memtest.Store) {
 	t.Helper()
 	if err := s.runBriefly(t, store); !errors.Is(err, yekbar.ErrBehindBroker) {
 		t.Fatalf("the worker's start returned %v, want ErrBehindBroker", err)
 	}
 }
 
-func (s *subscription) wantTakeoverKept(t testing.TB, store *memstore.Store) {
+func (s *subscription) wantTakeoverKept(t testing.TB, store *memtest.Store) {
 	t.Helper()
 	if err := s.runBriefly(t, store); err == nil || !strings.Contains(err.Error(), "begins before this consumer took it over") {
 		t.Fatalf("the worker's start returned %v, want a refusal of the earlier messages", err)
@@ -95,7 +95,7 @@ func TestAConsumerMayBeginInTheMiddle(t *testing.T) {
 	} {
 		t.Run(policy.String(), func(t *testing.T) {
 			t.Parallel()
-			s, store := afterOldMessages(t, policy), memstore.New()
+			s, store := afterOldMessages(t, policy), memtest.New()
 			s.wantStart(t, store)
 			s.consumeAll(t, countingConsumer(t, store), worker.Config{})
 			backup := store.Backup()
@@ -103,7 +103,7 @@ func TestAConsumerMayBeginInTheMiddle(t *testing.T) {
 			s.consumeAll(t, countingConsumer(t, store), worker.Config{})
 
 			s.wantBehind(t, backup)
-			s.wantBehind(t, memstore.New())
+			s.wantBehind(t, memtest.New())
 
 			s.replaceConsumer(t, jetstream.ConsumerConfig{})
 			s.wantTakeoverKept(t, store)
@@ -130,13 +130,13 @@ func TestNoDeliveriesDontProveANewConsumer(t *testing.T) {
 				t.Parallel()
 				s := afterOldMessages(t, policy)
 				s.add(t, s.subject, 3)
-				s.consumeAll(t, countingConsumer(t, memstore.New()), worker.Config{})
+				s.consumeAll(t, countingConsumer(t, memtest.New()), worker.Config{})
 
 				forget(t, s)
 				if n := must.Get(s.js.Consumer(t.Context(), s.config.Stream, s.config.Durable)).CachedInfo().Delivered.Consumer; n != 0 {
 					t.Fatalf("the consumer still counts %d deliveries", n)
 				}
-				s.wantBehind(t, memstore.New())
+				s.wantBehind(t, memtest.New())
 			})
 		}
 	}
@@ -144,7 +144,7 @@ func TestNoDeliveriesDontProveANewConsumer(t *testing.T) {
 
 func TestALaterStartDoesNotHideSkippedMessages(t *testing.T) {
 	t.Parallel()
-	s, store := afterOldMessages(t, jetstream.DeliverAllPolicy), memstore.New()
+	s, store := afterOldMessages(t, jetstream.DeliverAllPolicy), memtest.New()
 	s.consumeAll(t, countingConsumer(t, store), worker.Config{})
 	s.add(t, s.subject, 3)
 	s.replaceConsumer(t, jetstream.ConsumerConfig{DeliverPolicy: jetstream.DeliverNewPolicy})
@@ -200,7 +200,7 @@ func TestAConsumerBeginsInTrafficOnOtherServers(t *testing.T) {
 
 			// The first worker stores where the consumer begins. The next process gets a message,
 			// and is killed before its acknowledgement.
-			store := memstore.New()
+			store := memtest.New()
 			s.wantStart(t, store)
 			s.add(t, s.subject, 1)
 			killed := s.source(t)
@@ -208,7 +208,7 @@ func TestAConsumerBeginsInTrafficOnOtherServers(t *testing.T) {
 			brokersuite.CloseSource(t, killed)
 
 			s.consumeAll(t, countingConsumer(t, store), worker.Config{})
-			s.wantBehind(t, memstore.New())
+			s.wantBehind(t, memtest.New())
 		})
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
@@ -22,7 +23,7 @@ import (
 )
 
 // countingConsumer counts in a memstore how often each message took effect.
-func countingConsumer(t testing.TB, store *memstore.Store) *yekbar.Consumer[*memstore.Tx] {
+func countingConsumer(t testing.TB, store *memtest.Store) *yekbar.Consumer[*memstore.Tx] {
 	t.Helper()
 	c, err := yekbar.NewConsumer("inventory", store, func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
 		n := 0
@@ -213,7 +214,7 @@ func TestNATSBrokerIsAheadOfARestoredDatabase(t *testing.T) {
 	s, other := newSubscription(t, url, 30*time.Second), newSubscription(t, url, 30*time.Second)
 	s.publish(t, 100)
 	other.publish(t, 100)
-	store, backup := memstore.New(), memstore.New()
+	store, backup := memtest.New(), memtest.New()
 	s.consumeAll(t, countingConsumer(t, store), worker.Config{})
 	other.consumeAll(t, countingConsumer(t, backup), worker.Config{})
 	saved, err := store.Positions(t.Context(), "inventory")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
@@ -30,7 +31,7 @@ func TestSingleActiveThroughReconnectsAndLeaders(t *testing.T) {
 	s := cluster.subscribe(t, natsbroker.SourceConfig{AckWait: 3 * time.Second, SingleActive: true})
 
 	handled := &effects{of: map[string]int{}}
-	store := memstore.New()
+	store := memtest.New()
 	var processes []*subscription
 	for range 2 {
 		process := *s
@@ -74,7 +75,7 @@ func TestSingleActiveThroughReconnectsAndLeaders(t *testing.T) {
 
 // runWorker runs a worker until the test ends. Its handler is a little slower than publishUntil, so
 // that deliveries are always on their way.
-func (s *subscription) runWorker(t *testing.T, store *memstore.Store, handled *effects) {
+func (s *subscription) runWorker(t *testing.T, store *memtest.Store, handled *effects) {
 	t.Helper()
 	consumer := must.Get(yekbar.NewConsumer("inventory", store, func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
 		<-time.After(20 * time.Millisecond)

@@ -15,10 +15,10 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/worker"
@@ -115,7 +115,7 @@ func TestAWorkerStartsWithoutTheRightToGetMessages(t *testing.T) {
 		"accounts":     fmt.Sprintf(`{ A: { jetstream: enabled, users: [ {user: few, password: right, permissions: { publish: { %s } } } ] } }`, denied),
 		"no_auth_user": "few",
 	}})
-	s, store := newSubscriptionAt(t, server.URL(), jetstream.StreamConfig{}), memstore.New()
+	s, store := newSubscriptionAt(t, server.URL(), jetstream.StreamConfig{}), memtest.New()
 	must.Succeed(t, store.SavePositions(t.Context(), "inventory", s.positions(t)))
 	s.add(t, s.subject, 1)
 	source := s.source(t)
@@ -130,7 +130,7 @@ func TestAWorkerStartsWithoutTheRightToGetMessages(t *testing.T) {
 		t.Errorf("the log doesn't name the missing right: %s", log.String())
 	}
 
-	asked := &doctor.Broker{Consumer: "inventory", Compared: doctor.Compare(t.Context(), "inventory", source, abilities.Of(backup))}
+	asked := &doctor.Broker{Consumer: "inventory", Compared: doctor.Compare(t.Context(), "inventory", source, whole.Backend(backup))}
 	for _, f := range doctor.Examine(t.Context(), doctor.Patient{Store: backup, Broker: asked}) {
 		if f.Check == "restore" && f.Level != doctor.Skipped {
 			t.Errorf("the doctor reports %+v, want a skipped check", f)

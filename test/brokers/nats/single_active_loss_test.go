@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
@@ -112,11 +113,11 @@ func TestALossOutlastsItsOwner(t *testing.T) {
 func TestARestoreIsNoticedAfterAReset(t *testing.T) {
 	t.Parallel()
 	s := newSingleActiveOn(t, jetstream.StreamConfig{})
-	inventory := func(store *memstore.Store) worker.Processor {
+	inventory := func(store *memtest.Store) worker.Processor {
 		handle := func(context.Context, *memstore.Tx, *yekbar.Message) error { return nil }
 		return must.Get(yekbar.NewConsumer("inventory", store, handle, yekbar.Config{Retention: yekbar.KeepForever}))
 	}
-	store := memstore.New()
+	store := memtest.New()
 	s.publish(t, 10)
 	s.consumeAll(t, inventory(store), worker.Config{})
 	backup := store.Backup()

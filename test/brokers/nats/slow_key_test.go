@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
@@ -40,7 +41,7 @@ func TestADeployRepeatsNothingBehindASlowKey(t *testing.T) {
 		}
 		return ctx.Err()
 	}
-	consumer := must.Get(yekbar.NewConsumer("prices", memstore.New(), handle, yekbar.Config{Timeout: time.Minute}))
+	consumer := must.Get(yekbar.NewConsumer("prices", memtest.New(), handle, yekbar.Config{Timeout: time.Minute}))
 	w, stop := startWorker(t, s.source(t), consumer, worker.Config{Grace: 4 * time.Second})
 
 	await.True(t, waitTimeout, "the quick messages are acknowledged", func() bool { return w.Stats().Acked >= quick })

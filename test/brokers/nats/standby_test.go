@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -65,7 +66,7 @@ func TestWorkerOverAPromotedStandby(t *testing.T) {
 	if err := w.Run(t.Context()); !errors.Is(err, yekbar.ErrBehindBroker) || !strings.Contains(err.Error(), "yekbar recover --reason") {
 		t.Fatalf("Run returned %v", err)
 	}
-	saved, err := pgxstore.New(pool, pgxstore.Config{}).Positions(t.Context(), "inventory")
+	saved, err := whole.Backend(pgxstore.New(pool, pgxstore.Config{})).Positions(t.Context(), "inventory")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,7 +118,7 @@ func TestFailoverUnderARunningWorker(t *testing.T) {
 	go func() { ended <- w.Run(t.Context()) }()
 	s.publish(t, before)
 	await.True(t, 30*time.Second, "the first messages' position", func() bool {
-		at, err := store.Positions(t.Context(), "inventory")
+		at, err := whole.Backend(store).Positions(t.Context(), "inventory")
 		return err == nil && at[s.config.Stream] == fmt.Sprint(before+1)
 	})
 	standby.CatchUp(t)
@@ -142,7 +143,7 @@ func TestFailoverUnderARunningWorker(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Fatal("the worker still runs, over a database that has lost messages")
 	}
-	saved, err := store.Positions(t.Context(), "inventory")
+	saved, err := whole.Backend(store).Positions(t.Context(), "inventory")
 	if err != nil {
 		t.Fatal(err)
 	}

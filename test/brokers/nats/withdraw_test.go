@@ -12,6 +12,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/worker"
@@ -62,8 +64,8 @@ func TestRefusedWorkerDeletesItsConsumer(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			store := memstore.New()
-			if err := store.Register(ctx, yekbar.Registration{Consumer: "inventory", Subscription: "nats " + stream + "/inventory"}); err != nil {
+			store := memtest.New()
+			if err := store.Register(ctx, storage.Registration{Consumer: "inventory", Subscription: "nats " + stream + "/inventory"}); err != nil {
 				t.Fatal(err)
 			}
 			source, err := natsbroker.OpenSource(ctx, address+"/"+url.PathEscape(stream)+"/inventory-v2?ensure=true")

@@ -10,6 +10,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
+	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -92,7 +94,7 @@ func TestBrokerIsKilled(t *testing.T) {
 				n.addEach(t, 10)
 			}
 			await.True(t, time.Minute, "the first are sent", func() bool {
-				s, err := db.backend.OutboxQueue().Stats(t.Context())
+				s, err := db.queue().Stats(t.Context())
 				return err == nil && s.Waiting < 50
 			})
 			down := server.Kill
@@ -162,19 +164,19 @@ func TestTooLargeForTheBroker(t *testing.T) {
 				run(t, db, s.publisherTo(t, to), outbox.RelayConfig{PollMax: 50 * time.Millisecond, GoOn: !hold})
 				to.arrivals.check(t, want)
 				await.True(t, time.Minute, "one dead row", func() bool { // the relay records it after the others have arrived
-					stats, err := db.backend.OutboxQueue().Stats(t.Context())
+					stats, err := db.queue().Stats(t.Context())
 					return err == nil && stats.Dead == 1
 				})
-				queue := db.backend.OutboxQueue().(outbox.OperatorQueue)
+				queue := db.queue()
 				found := 0
-				for row, err := range queue.Rows(t.Context(), outbox.Filter{State: outbox.Dead}) {
+				for row, err := range queue.Rows(t.Context(), outboxtable.Filter{State: outboxtable.Dead}) {
 					if err != nil {
 						t.Fatal(err)
 					}
 					if found++; row.Attempts != 1 || len(row.Errors) != 1 || !strings.Contains(row.Errors[0], "too large") {
 						t.Errorf("the dead row has %d attempts and the errors %q", row.Attempts, row.Errors)
 					}
-					if err := queue.Discard(t.Context(), row.Position, yekbar.Actor{Name: "ada", Reason: "sent in pieces"}); err != nil {
+					if err := queue.Discard(t.Context(), row.Position, storage.AnyVersion, yekbar.Actor{Name: "ada", Reason: "sent in pieces"}); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -212,7 +214,7 @@ func TestUnroutableArrivesAfterTheBind(t *testing.T) {
 	early.check(t, m.count)
 	attempts := 0
 	await.True(t, time.Minute, "three attempts", func() bool {
-		for row, err := range db.backend.OutboxQueue().(outbox.OperatorQueue).Rows(t.Context(), outbox.Filter{Topic: "late", OrderingKey: "b"}) {
+		for row, err := range db.queue().Rows(t.Context(), outboxtable.Filter{Topic: "late", OrderingKey: "b"}) {
 			if err != nil {
 				t.Fatal(err)
 			}

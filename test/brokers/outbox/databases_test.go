@@ -13,7 +13,8 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -24,7 +25,7 @@ import (
 type database struct {
 	backend interface {
 		outbox.Backend
-		storage.Migrator
+		Migrate(ctx context.Context) error
 	}
 	// add adds messages in a transaction that the store did not begin, and commits
 	// it or rolls it back.
@@ -32,6 +33,8 @@ type database struct {
 	exec  func(ctx context.Context, text string) error
 	close func()
 }
+
+func (db database) queue() outboxtable.Queue { return whole.Backend(db.backend).OutboxQueue() }
 
 var errNever = errors.New("rolled back")
 

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/outbox"
-	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -23,7 +23,7 @@ func TestAMessageOnWhichItsServerHangsUpDies(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			publisher, topic := s.behind(t, new(link))
-			store := memstore.New()
+			store := memtest.New()
 			box := must.Get(outbox.New(store, outbox.Config{Source: "shop"}))
 
 			tx := must.Get(store.Begin(t.Context()))

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 )
@@ -177,14 +177,14 @@ func drained(t *testing.T, db *database) {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for range 2400 {
-		s, err := db.backend.OutboxQueue().Stats(t.Context())
+		s, err := db.queue().Stats(t.Context())
 		if err == nil && s.Waiting+s.Scheduled+s.Dead == 0 {
 			return
 		}
 		<-tick.C
 	}
-	s, err := db.backend.OutboxQueue().Stats(t.Context())
-	for row, err := range db.backend.OutboxQueue().(outbox.OperatorQueue).Rows(t.Context(), outbox.Filter{Limit: 10}) {
+	s, err := db.queue().Stats(t.Context())
+	for row, err := range db.queue().Rows(t.Context(), outboxtable.Filter{Limit: 10}) {
 		t.Logf("%+v, %v", row, err)
 	}
 	t.Fatalf("the outbox is not empty after two minutes: %+v, %v", s, err)

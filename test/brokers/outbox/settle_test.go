@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -53,7 +53,7 @@ func TestSettledAgain(t *testing.T) {
 			if err := db.add(t.Context(), true, &yekbar.Message{Topic: "sent"}, &yekbar.Message{Topic: "refused", OrderingKey: "k"}); err != nil {
 				t.Fatal(err)
 			}
-			q := db.backend.OutboxQueue()
+			q := db.queue()
 			leases, err := q.Lease(t.Context(), "relay", nil, time.Minute)
 			if err != nil {
 				t.Fatal(err)
@@ -66,7 +66,7 @@ func TestSettledAgain(t *testing.T) {
 			if err != nil || len(rows) != 2 {
 				t.Fatalf("%+v, %v", rows, err)
 			}
-			settled := []outbox.Settled{{Row: rows[0], Sent: true}, {Row: rows[1], Hold: true, Err: "refused", Next: time.Hour}}
+			settled := []outboxtable.Settled{{Row: rows[0], Sent: true}, {Row: rows[1], Hold: true, Err: "refused", Next: time.Hour}}
 
 			other, err := beside(url)
 			if err != nil {

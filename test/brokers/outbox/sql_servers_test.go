@@ -13,7 +13,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -71,9 +72,9 @@ func TestSQLInADatabaseThatIsNotUTF8(t *testing.T) {
 	w := newSharedOutbox(t, d, address.String())
 	w.exec(w.add, "caf\xe9", "caf\xe9", "caf\xe9", "{\"id\": \"i\", \"headers\": {\"h\": \"\xe9\"}}")
 	want := yekbar.Message{ID: "i", Topic: "café", OrderingKey: "café", Payload: []byte("café"), Header: yekbar.Header{{Name: "h", Value: []byte("é")}}}
-	page, err := w.store.OutboxQueue().NextOf(t.Context(), outbox.Lane{Number: outbox.LaneOf(&want)}, "café", 0, 1)
+	page, err := whole.Backend(w.store).OutboxQueue().NextOf(t.Context(), outboxtable.Lane{Number: outboxtable.LaneOf(&want)}, "café", 0, 1)
 	w.ok(err)
-	rows, err := w.store.OutboxQueue().Read(t.Context(), page.Rows)
+	rows, err := whole.Backend(w.store).OutboxQueue().Read(t.Context(), page.Rows)
 	if err != nil || len(rows) != 1 || !reflect.DeepEqual(rows[0].Message, want) {
 		t.Errorf("a relay reads %+v, %v; want %+v", rows, err, want)
 	}
@@ -150,7 +151,8 @@ func TestSQLNudgesListeningRelays(t *testing.T) {
 	w.ok(err)
 	defer pool.Close()
 	heard := 0
-	err = pgxstore.New(pool, pgxstore.Config{Schema: oddNames.Schema}).OutboxQueue().(outbox.Listener).Listen(ctx, func() {
+	queue := whole.Backend(pgxstore.New(pool, pgxstore.Config{Schema: oddNames.Schema})).OutboxQueue()
+	err = queue.(outboxtable.Listener).Listen(ctx, func() {
 		if heard++; heard == 1 { // it has begun to listen
 			w.exec("SELECT " + oddNames.Table(w.dialect, "outbox_nudge") + "()")
 		} else {
@@ -183,11 +185,11 @@ func TestSQLIsInstalledAgainAndMigratedDown(t *testing.T) {
 			}
 		}
 
-		w.ok(w.store.MigrateTo(ctx, schema.Version-1))
+		w.ok(whole.SQLOf(w.store).MigrateTo(ctx, schema.Version-1))
 		if err := w.store.InstallOutboxSQL(ctx); !errors.Is(err, yekbar.ErrNotMigrated) {
 			t.Errorf("on old tables: got %v, want ErrNotMigrated", err)
 		}
-		w.ok(w.store.MigrateTo(ctx, 0))
+		w.ok(whole.SQLOf(w.store).MigrateTo(ctx, 0))
 		w.exec("ALTER TABLE b RENAME TO c")
 		if _, err := w.other.Exec(w.add, "t", nil, "p", nil); err == nil {
 			t.Error("a message was accepted without tables")

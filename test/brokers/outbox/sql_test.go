@@ -15,6 +15,7 @@ import (
 	"unicode/utf16"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -268,7 +269,7 @@ func TestSQLRefusesWrongArguments(t *testing.T) {
 		for _, key := range []string{"a\xff", "a\xed\xa0\x80"} {
 			refused("(?i)UTF-?8|string value", "t", key, "secret", nil)
 		}
-		if s, err := w.store.OutboxQueue().Stats(t.Context()); err != nil || s.Waiting+s.Scheduled > 0 {
+		if s, err := whole.Backend(w.store).OutboxQueue().Stats(t.Context()); err != nil || s.Waiting+s.Scheduled > 0 {
 			t.Errorf("the outbox has %+v, %v; want no message", s, err)
 		}
 	})

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -35,7 +36,7 @@ func TestPostgreSQLTakesTextAndJSONArguments(t *testing.T) {
 		}
 	}
 	add("placed", "SELECT "+oddNames.Table(w.dialect, "outbox_add")+"('orders', NULL, $1, $2::jsonb)", payload, map[string]string{"type": "placed"})
-	w.ok(w.store.MigrateTo(t.Context(), 7))
+	w.ok(whole.SQLOf(w.store).MigrateTo(t.Context(), 7))
 	add("placed", w.add, "orders", "ann", payload, options)
 	w.ok(w.store.Migrate(t.Context()))
 	add("placed", w.add, "orders", "ann", payload, options) // it was prepared before the migration

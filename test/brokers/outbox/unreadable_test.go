@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 )
@@ -36,12 +37,12 @@ func TestUnreadableRowHoldsUpNoOther(t *testing.T) {
 			}
 			p := &sink{counts: map[string]int{}}
 			run(t, db, p, outbox.RelayConfig{})
-			q := db.backend.OutboxQueue()
+			q := db.queue()
 			await.True(t, time.Minute, "one sent, one dead", func() bool {
 				s, err := q.Stats(t.Context())
 				return err == nil && s.Dead == 1 && s.Waiting == 0 && p.total() == 1
 			})
-			for row, err := range q.(outbox.OperatorQueue).Rows(t.Context(), outbox.Filter{}) {
+			for row, err := range q.Rows(t.Context(), outboxtable.Filter{}) {
 				if err != nil || row.Message.ID != bad.ID || row.Unreadable == nil || len(row.Errors) != 1 {
 					t.Errorf("the dead row is %+v, %v", row, err)
 				}

@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
@@ -221,7 +222,7 @@ func TestARelayWaitsForRoom(t *testing.T) {
 	s := subscribe(t, servers.RabbitMQ(t), rabbitbroker.SourceConfig{
 		Type: rabbitbroker.Classic, Prefetch: 1, Arguments: map[string]any{"x-max-length": 2},
 	})
-	store := memstore.New()
+	store := memtest.New()
 	box := must.Get(outbox.New(store, outbox.Config{}))
 	must.Succeed(t, store.InTx(t.Context(), func(ctx context.Context, tx *memstore.Tx) error {
 		return box.Add(ctx, tx, messages(s.topic, 1, n)...)

@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/brokertest"
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
@@ -210,7 +211,7 @@ func TestWorkerStaysBelowTheDeliveryLimit(t *testing.T) {
 			return err
 		})
 	})
-	store := memstore.New()
+	store := memtest.New()
 	failures := make(chan struct{}, 100)
 	consumer, err := yekbar.NewConsumer("inventory", store, func(_ context.Context, _ *memstore.Tx, m *yekbar.Message) error {
 		if m.ID == "m-2" {

@@ -16,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
@@ -26,12 +27,12 @@ import (
 
 // A ledger runs workers on one store, and counts what they apply. Messages have one of five keys.
 type ledger struct {
-	store             *memstore.Store
+	store             *memtest.Store
 	applied, reversed atomic.Int64
 	latest            [5]atomic.Int64
 }
 
-func newLedger() *ledger { return &ledger{store: memstore.New()} }
+func newLedger() *ledger { return &ledger{store: memtest.New()} }
 
 func numberOf(m *yekbar.Message) int { return must.Get(strconv.Atoi(strings.TrimPrefix(m.ID, "m-"))) }
 

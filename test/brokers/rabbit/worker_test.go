@@ -7,9 +7,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/worker"
@@ -17,11 +19,11 @@ import (
 
 // A database is a store in memory that can be unable to write.
 type database struct {
-	*memstore.Store
+	*memtest.Store
 	down atomic.Bool
 }
 
-func newDatabase() *database { return &database{Store: memstore.New()} }
+func newDatabase() *database { return &database{Store: memtest.New()} }
 
 var errDown = fmt.Errorf("%w: connection refused", yekbar.ErrUnavailable)
 
@@ -32,11 +34,18 @@ func (d *database) Attempt(ctx context.Context, cs []yekbar.Claim, fn func(conte
 	return d.Store.Attempt(ctx, cs, fn)
 }
 
-func (d *database) Hold(ctx context.Context, h *yekbar.HeldMessage) (bool, error) {
+func (d *database) Hold(ctx context.Context, h *yekbar.HeldMessage, version yekbar.Version) (bool, error) {
 	if d.down.Load() {
 		return false, errDown
 	}
-	return d.Store.Hold(ctx, h)
+	return d.Store.Hold(ctx, h, version)
+}
+
+func (d *database) ParkAll(ctx context.Context, messages []*yekbar.HeldMessage, wait time.Duration) ([]yekbar.Claimed, error) {
+	if d.down.Load() {
+		return nil, errDown
+	}
+	return d.Store.ParkAll(ctx, messages, wait)
 }
 
 // work runs a worker until stop is called or the test ends. Each time a message takes

@@ -8,8 +8,10 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
@@ -68,7 +70,7 @@ func TestChangingTheIDsInARollingDeploy(t *testing.T) {
 
 func TestTheOldKeyDecides(t *testing.T) {
 	t.Parallel()
-	checkOldKey(t, memstore.New())
+	checkOldKey(t, memtest.New())
 	drivers.Each(t, func(t *testing.T, d drivers.Driver) {
 		store, _ := d.Store(t, sqlstore.Config{})
 		checkOldKey(t, store)
@@ -93,13 +95,13 @@ func checkOldKey[Tx any](t *testing.T, store yekbar.Store[Tx]) {
 	newMessage := func() *yekbar.Message {
 		return &yekbar.Message{ID: servers.UniqueName("m"), Topic: "orders", Header: yekbar.Header{{Name: yekbar.OriginHeader, Value: []byte("eu")}}}
 	}
-	holding, _ := yekbar.Find[yekbar.HoldingStore](store)
+	holding := whole.Backend(store)
 	for way := range 8 {
 		first, second, runner := releases[way&1], releases[way>>1&1], releases[way>>2]
 		direct, parked, twice := newMessage(), newMessage(), newMessage()
 		park := func(by *yekbar.Consumer[Tx], m *yekbar.Message) {
 			claim := must.Get(by.Identify(m))
-			must.Get(holding.Hold(ctx, &yekbar.HeldMessage{Consumer: name, MessageID: claim.MessageID, Fingerprint: claim.Fingerprint, Message: *m, State: yekbar.StateParked, Reason: yekbar.ReasonNearLimit}))
+			must.Get(holding.Hold(ctx, &yekbar.HeldMessage{Consumer: name, MessageID: claim.MessageID, Fingerprint: claim.Fingerprint, Message: *m, State: yekbar.StateParked, Reason: yekbar.ReasonNearLimit}, storage.AnyVersion))
 		}
 		park(first, parked)
 		park(first, twice)

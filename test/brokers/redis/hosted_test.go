@@ -9,8 +9,8 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -36,7 +36,7 @@ func publishByURL(t *testing.T, url, stream string) error {
 
 func startWorker(t *testing.T, source broker.Source) *brokersuite.RunningWorker {
 	t.Helper()
-	return brokersuite.StartWorker(t, source, memstore.New(), yekbar.Config{Retention: yekbar.KeepForever}, nil)
+	return brokersuite.StartWorker(t, source, memtest.New(), yekbar.Config{Retention: yekbar.KeepForever}, nil)
 }
 
 func TestAServerWithoutCommandsForOperators(t *testing.T) {

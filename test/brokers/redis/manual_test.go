@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/push"
@@ -62,7 +63,7 @@ func TestTheManualsEntryWithoutPayload(t *testing.T) {
 		}
 		return nil
 	}
-	consumer := must.Get(yekbar.NewConsumer("inventory", memstore.New(), yekbar.JSON(takeStock), yekbar.Config{}))
+	consumer := must.Get(yekbar.NewConsumer("inventory", memtest.New(), yekbar.JSON(takeStock), yekbar.Config{}))
 
 	for i, want := range []yekbar.Outcome{yekbar.Applied, yekbar.Duplicate} {
 		result, err := consumer.Process(t.Context(), brokersuite.Message(t, brokersuite.Receive(t, source, 1)[0]))

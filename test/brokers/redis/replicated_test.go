@@ -14,7 +14,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
-	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/worker"
@@ -144,7 +144,7 @@ type effects struct {
 
 func newEffects() *effects {
 	e := &effects{counts: map[string]int{}}
-	e.store, e.delay = memstore.New(), 2*time.Millisecond
+	e.store, e.delay = memtest.New(), 2*time.Millisecond
 	e.effect = func(m *yekbar.Message) {
 		e.mu.Lock()
 		defer e.mu.Unlock()

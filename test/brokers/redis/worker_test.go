@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
@@ -23,7 +24,7 @@ import (
 
 // A countingHandler counts what its handlers did, for all workers together.
 type countingHandler struct {
-	store   *memstore.Store
+	store   *memtest.Store
 	started atomic.Int64
 	applied atomic.Int64
 	delay   time.Duration
@@ -68,7 +69,7 @@ func TestRedisTwoSlowWorkers(t *testing.T) {
 	t.Parallel()
 	s := newSubscription(t, servers.Redis(t), lease)
 	s.publish(t, 8)
-	handler := &countingHandler{store: memstore.New(), delay: 3 * lease}
+	handler := &countingHandler{store: memtest.New(), delay: 3 * lease}
 	var stops []func() error
 	var ws []*worker.Worker
 	for range 2 {
@@ -101,7 +102,7 @@ func TestRedisWorkerSetsTrimmedAside(t *testing.T) {
 	if err := s.client.XTrimMaxLen(t.Context(), s.config.Stream, 0).Err(); err != nil {
 		t.Fatal(err)
 	}
-	handler := &countingHandler{store: memstore.New()}
+	handler := &countingHandler{store: memtest.New()}
 	source := s.source(t)
 	w, stop := handler.worker(t, source, worker.Config{})
 	await.True(t, waitTimeout, "an empty pending list", func() bool { return s.pendingEntries(t) == 0 })
@@ -133,7 +134,7 @@ func TestRedisRestarts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	handler := &countingHandler{store: memstore.New(), delay: 5 * time.Millisecond}
+	handler := &countingHandler{store: memtest.New(), delay: 5 * time.Millisecond}
 	source, err := redisbroker.OpenSource(t.Context(), url)
 	if err != nil {
 		t.Fatal(err)

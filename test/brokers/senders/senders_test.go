@@ -24,6 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -51,13 +52,13 @@ type example func(context.Context, *service.Service[*memstore.Tx], string, yekba
 // message is parked. So it is applied from the database, without its delivery.
 type site struct {
 	t      *testing.T
-	store  *memstore.Store
+	store  *memtest.Store
 	app    *service.Service[*memstore.Tx]
 	failed sync.Map // by ID
 }
 
 func start(t *testing.T, e example, url string) *site {
-	s := &site{t: t, store: memstore.New()}
+	s := &site{t: t, store: memtest.New()}
 	s.app = service.New(s.store, service.Config{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	e(t.Context(), s.app, url, s.handle)
 	run(t, s.app)

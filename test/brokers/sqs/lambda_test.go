@@ -15,6 +15,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/sqsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -96,7 +97,7 @@ func TestTheManualsLambdaFunction(t *testing.T) {
 	for _, m := range sent {
 		want = append(want, describe(m))
 	}
-	consumer := must.Get(yekbar.NewConsumer("inventory", memstore.New(), func(_ context.Context, _ *memstore.Tx, m *yekbar.Message) error {
+	consumer := must.Get(yekbar.NewConsumer("inventory", memtest.New(), func(_ context.Context, _ *memstore.Tx, m *yekbar.Message) error {
 		got = append(got, describe(m))
 		return nil
 	}, yekbar.Config{}))
@@ -115,7 +116,7 @@ func TestTheManualsLambdaFunction(t *testing.T) {
 
 	// The changelog names this Config for a function that has taken its IDs from the bare attribute.
 	oldConfig := yekbar.Config{ID: yekbar.IDFromHeader("ce-id"), Fingerprint: yekbar.NoFingerprint}
-	old := must.Get(yekbar.NewConsumer("inventory", memstore.New(), func(context.Context, *memstore.Tx, *yekbar.Message) error { return nil }, oldConfig))
+	old := must.Get(yekbar.NewConsumer("inventory", memtest.New(), func(context.Context, *memstore.Tx, *yekbar.Message) error { return nil }, oldConfig))
 	for _, record := range event.Records {
 		before := must.Get(consumer.Identify(&yekbar.Message{ID: *record.MessageAttributes["ce-id"].StringValue}))
 		now := must.Get(old.Identify(must.Get(sqsbroker.Decode(q.name, record))))
@@ -137,7 +138,7 @@ func TestTheManualsLambdaFunctionReportsFailedRecords(t *testing.T) {
 		}
 
 		calls := 0
-		consumer := must.Get(yekbar.NewConsumer("inventory", memstore.New(), func(context.Context, *memstore.Tx, *yekbar.Message) error {
+		consumer := must.Get(yekbar.NewConsumer("inventory", memtest.New(), func(context.Context, *memstore.Tx, *yekbar.Message) error {
 			calls++
 			if calls == 2 {
 				return errors.New("no such product")

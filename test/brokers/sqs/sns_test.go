@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/sqsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -34,7 +35,7 @@ func TestSNSEnvelopes(t *testing.T) {
   "Timestamp" : "2026-05-04T12:00:00.000Z",
   "MessageAttributes" : {"shop" : {"Type":"String","Value":"berlin"}}
 }`
-	server, store := servers.ElasticMQ(t), memstore.New()
+	server, store := servers.ElasticMQ(t), memtest.New()
 	consumer, err := yekbar.NewConsumer("orders", store, func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
 		return tx.Insert(m.ID, []byte(m.Header.Get("shop")+" "+m.Header.Get("sns-subject")+" "+string(m.Payload)))
 	}, yekbar.Config{})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/sqsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -27,7 +28,7 @@ func TestTwoSNSTopicsSendTheSameID(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			q, store := newQueue(t, servers.ElasticMQ(t), "", sqsbroker.QueueConfig{Visibility: time.Minute}), memstore.New()
+			q, store := newQueue(t, servers.ElasticMQ(t), "", sqsbroker.QueueConfig{Visibility: time.Minute}), memtest.New()
 			for _, topic := range []string{"payments", "refunds"} {
 				body := `{"Type":"Notification","MessageId":"` + topic + `","TopicArn":"arn:aws:sns:eu-west-1:1:` + topic +
 					`","Message":"{\"order\":17}","MessageAttributes":{"ce-id":{"Type":"String","Value":"17"}}}`

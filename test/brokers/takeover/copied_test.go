@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/records/losses"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/test/harness/await"
@@ -62,11 +62,11 @@ func (s *kafkaSite) replaceTopic(first, last int, commits ...kadm.Offset) {
 // wantNoAlarm looks for the alarms of a loss and of a restore.
 func (s *kafkaSite) wantNoAlarm() {
 	s.Helper()
-	can := abilities.Of(s.store)
-	if lost := must.Get(losses.Add(s.Context(), can.Operator, nil)); len(lost) > 0 {
+	backend := whole.Backend(s.store)
+	if lost := must.Get(losses.Add(s.Context(), backend, nil)); len(lost) > 0 {
 		s.Errorf("messages count as lost: %+v", lost)
 	}
-	if all, _, err := settings.Read(s.Context(), can.Settings); err != nil || !all["billing"].LostAt.IsZero() {
+	if all, _, err := backend.ReadSettings(s.Context()); err != nil || !all["billing"].LostAt.IsZero() {
 		s.Errorf("the database counts as restored, or: %v", err)
 	}
 }
@@ -75,7 +75,7 @@ func (s *kafkaSite) wantNoAlarm() {
 func (s *kafkaSite) noteBacklog() {
 	_, id, _ := strings.Cut(s.offset().Metadata, " of ")
 	waiting := fmt.Sprintf(`; waiting %q %q "8" "10"`, s.orders+"/0", id)
-	must.Succeed(s, settings.Change(s.Context(), abilities.Of(s.store).Settings, "billing", func(all *settings.Settings, _ time.Time) {
+	must.Succeed(s, whole.Backend(s.store).ChangeSettings(s.Context(), "billing", func(all *settings.Settings, _ time.Time) {
 		all.Bookmark += waiting
 	}))
 }
@@ -215,14 +215,14 @@ func TestTwoWorkersGoOnInACopyWithSeveralPartitions(t *testing.T) {
 func TestARecoveryGoesBackOnlyToTheMove(t *testing.T) {
 	servers.Long(t)
 	s := moved(t)
-	backup := must.Get(s.store.Positions(t.Context(), "billing"))
+	backup := must.Get(whole.Backend(s.store).Positions(t.Context(), "billing"))
 	s.replaceTopic(1, 10, s.mirrored(8))
 	s.wantRewind(unclear, s.url(""), "--to", s.orders+"/0=7")
 	s.runUntil(s.plain(""), 5)
 
 	must.Get(s.pool.Exec(t.Context(), `DELETE FROM bookings WHERE number > 8;
 		DELETE FROM yekbar.processed_messages WHERE message_id IN ('9', '10')`))
-	must.Succeed(t, s.store.SavePositions(t.Context(), "billing", backup))
+	must.Succeed(t, whole.Backend(s.store).SavePositions(t.Context(), "billing", backup))
 	s.wantRefusal(s.plain(""), "the database is behind the broker")
 	s.wantOutput("a copy in another cluster", "recover", "--broker", s.url(""), "--reason", "a test", "--workers-stopped")
 	if at := s.offset().At; at != 8 {

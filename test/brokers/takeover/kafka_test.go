@@ -12,8 +12,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
@@ -137,7 +137,7 @@ func TestANewGroupStillStartsWhereItsURLSays(t *testing.T) {
 
 	s.send(0, 4, 0)
 	s.group += "-2"
-	must.Succeed(t, s.store.ConfirmSubscription(t.Context(), "billing", "kafka "+s.orders+"/"+s.group, yekbar.Actor{Name: "ada", Reason: "skip the backlog"}))
+	must.Succeed(t, whole.Backend(s.store).ConfirmSubscription(t.Context(), "billing", "kafka "+s.orders+"/"+s.group, yekbar.Actor{Name: "ada", Reason: "skip the backlog"}))
 	s.runUntil(s.plain("start=latest"), 3)
 }
 
@@ -208,7 +208,7 @@ func TestOffsetsOfAnotherProgramAreNoRestore(t *testing.T) {
 	s.commit(12)
 
 	s.wantRefusal(s.plain(""), "a person or another program has set")
-	if all, _, err := settings.Read(t.Context(), abilities.Of(s.store).Settings); err != nil || !all["billing"].LostAt.IsZero() {
+	if all, _, err := settings.Read(t.Context(), whole.Backend(s.store)); err != nil || !all["billing"].LostAt.IsZero() {
 		t.Fatalf("the refusal has raised the alarm, or: %v", err)
 	}
 	s.wantRewind("Nothing was changed", s.url(""))
@@ -227,7 +227,7 @@ func TestOffsetsOfAnotherProgramAreNoRestore(t *testing.T) {
 func TestARestoreGoesBackOnlyToTheTakeover(t *testing.T) {
 	servers.Long(t)
 	s := moved(t)
-	saved := must.Get(s.store.Positions(t.Context(), "billing"))
+	saved := must.Get(whole.Backend(s.store).Positions(t.Context(), "billing"))
 	s.send(0, 6, 0)
 	s.commit(12)
 	s.runUntil(s.takingOver(""), 5)
@@ -235,7 +235,7 @@ func TestARestoreGoesBackOnlyToTheTakeover(t *testing.T) {
 	must.Get(s.pool.Exec(t.Context(), `DELETE FROM bookings WHERE number > 12;
 		DELETE FROM yekbar.processed_messages WHERE message_id IN ('13', '14');
 		UPDATE yekbar.consumers SET settings = NULL`))
-	must.Succeed(t, s.store.SavePositions(t.Context(), "billing", saved))
+	must.Succeed(t, whole.Backend(s.store).SavePositions(t.Context(), "billing", saved))
 
 	to := "billing:" + s.orders + "/0=12"
 	s.wantRefusal(s.takingOver(""), to)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 )
@@ -41,7 +42,7 @@ func TestMovingASaramaService(t *testing.T) {
 	t.Log("one start comes too early, and the old service goes on")
 	first := m.firstRelease()
 	m.wantRefusal(first, "protocol=consumer")
-	if saved := must.Get(m.store.Positions(t.Context(), "billing")); len(saved) > 0 {
+	if saved := must.Get(whole.Backend(m.store).Positions(t.Context(), "billing")); len(saved) > 0 {
 		t.Errorf("the early start has stored %v", saved)
 	}
 	m.awaitMore()
@@ -138,7 +139,7 @@ func (m *move) emptyOutbox(publisher string) {
 }
 
 func (m *move) outboxIsEmpty() bool {
-	stats := must.Get(m.store.OutboxQueue().Stats(m.Context()))
+	stats := must.Get(whole.Backend(m.store).OutboxQueue().Stats(m.Context()))
 	return stats.Waiting+stats.Scheduled+stats.Dead == 0
 }
 

@@ -21,15 +21,15 @@ type leak struct {
 
 // releasedLeaks are the signatures with an internal type that the release has. Add none.
 var releasedLeaks = []leak{
-	{"store/memstore.Store.ChangeSettings", "settings.ChangeFunc"},
-	{"store/memstore.Store.Eraser", "erasure.Eraser"},
-	{"store/memstore.Store.ReadSettings", "settings.Settings"},
-	{"store/memstore.Store.RenewLease", "abilities.Lease"},
-	{"store/memstore.Store.Trail", "trail.Reader"},
+	{"store/memtest.Store.ChangeSettings", "settings.ChangeFunc"},
+	{"store/memtest.Store.Eraser", "erasure.Eraser"},
+	{"store/memtest.Store.ReadSettings", "settings.Settings"},
+	{"store/memtest.Store.RenewLease", "storage.Lease"},
+	{"store/memtest.Store.Trail", "trail.Reader"},
 	{"store/sqlstore.Store.ChangeSettings", "settings.ChangeFunc"},
 	{"store/sqlstore.Store.Eraser", "erasure.Eraser"},
 	{"store/sqlstore.Store.ReadSettings", "settings.Settings"},
-	{"store/sqlstore.Store.RenewLease", "abilities.Lease"},
+	{"store/sqlstore.Store.RenewLease", "storage.Lease"},
 	{"store/sqlstore.Store.Trail", "trail.Reader"},
 }
 

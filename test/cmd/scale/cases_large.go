@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -62,7 +63,7 @@ func measureSnapshot(s *site, effects int) {
 	looks := s.size(150)
 	looking := s.count("TakeDue", func() {
 		for range looks {
-			_, err := s.direct.TakeDue(s.ctx, "effect0", 16, time.Minute)
+			_, err := whole.Backend(s.direct).TakeDue(s.ctx, "effect0", 16, time.Minute)
 			s.check(err)
 			wait.For(s.ctx, 200*time.Millisecond)
 		}
@@ -90,7 +91,7 @@ func measureDeadCount(s *site, held int) {
 
 	const limit = 10_001
 	tally := func() {
-		_, err := s.direct.Tally(s.ctx, yekbar.HeldFilter{Consumer: "consumer0", State: yekbar.StateDead, Limit: limit}, limit)
+		_, err := whole.Backend(s.direct).Tally(s.ctx, yekbar.HeldFilter{Consumer: "consumer0", State: yekbar.StateDead, Limit: limit}, limit)
 		s.check(err)
 	}
 	tally() // the first call also sets up its connection
@@ -106,7 +107,7 @@ func (s *site) hold(n int, values string) {
 }
 
 func (s *site) table(name string) string {
-	_, dialect, names := s.direct.Database()
+	_, dialect, names := whole.SQLOf(s.direct).Database()
 	return names.Table(dialect, name)
 }
 

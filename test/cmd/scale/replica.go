@@ -50,11 +50,8 @@ type replicaConfig struct {
 // A replica is the service in its own process. Its broker is in memory.
 type replica[Tx any] struct {
 	replicaConfig
-	store interface {
-		yekbar.Store[Tx]
-		yekbar.TxStore[Tx]
-	}
-	exec func(ctx context.Context, tx Tx, text string) error
+	store yekbar.Store[Tx]
+	exec  func(ctx context.Context, tx Tx, text string) error
 
 	broker  *membroker.Broker
 	app     *service.Service[Tx]

@@ -13,6 +13,8 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -101,7 +103,7 @@ func (g galera) testRaces(t *testing.T) {
 	t.Run("each failure is counted", func(t *testing.T) {
 		shops, _ := g.newShops(t)
 		race(t, shops, func(s *shop, id string) error {
-			_, err := s.store.AddFailure(t.Context(), "inventory", id, "failed")
+			_, err := whole.Backend(s.store).AddFailure(t.Context(), "inventory", id, "failed")
 			return err
 		})
 		shops[0].await(t, fmt.Sprint("SELECT SUM(failed) = ", races*racersPerNode*len(shops), " FROM yekbar_attempts"))
@@ -116,7 +118,7 @@ func (g galera) testRaces(t *testing.T) {
 		}
 		var calls atomic.Int64
 		race(t, shops, func(s *shop, id string) error {
-			_, begun, err := s.store.BeginCall(t.Context(), "charges", id, 0)
+			_, begun, err := whole.Backend(s.store).BeginCall(t.Context(), "charges", id, storage.AnyVersion, 0)
 			if begun {
 				calls.Add(1)
 			}

@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
@@ -146,7 +147,7 @@ func (g galera) testConflict(t *testing.T) {
 func (g galera) testInterruptedMigration(t *testing.T) {
 	s := openShop(t, "mysql", g.on(0, g.newDatabase(t)), yekbar.Config{})
 	s.db.SetMaxOpenConns(1)
-	check(t, s.store.MigrateTo(t.Context(), 4))
+	check(t, whole.SQLOf(s.store).MigrateTo(t.Context(), 4))
 	s.exec(t, `CREATE TRIGGER interrupt_once BEFORE UPDATE ON yekbar_schema_version FOR EACH ROW
 		IF @interrupted IS NULL THEN
 			SET @interrupted = 1;
@@ -154,7 +155,7 @@ func (g galera) testInterruptedMigration(t *testing.T) {
 		END IF`)
 
 	check(t, s.store.Migrate(t.Context()))
-	if have, want, err := s.store.SchemaVersion(t.Context()); err != nil || have != want {
+	if have, want, err := whole.SQLOf(s.store).SchemaVersion(t.Context()); err != nil || have != want {
 		t.Errorf("the tables have version %d, want %d; error: %v", have, want, err)
 	}
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -125,9 +127,9 @@ func TestAClaimThatTheStandbyLacksIsNotADuplicate(t *testing.T) {
 	}
 	// The same holds for a copy that has failed, and must be parked.
 	for _, kind := range kinds {
-		store, _ := yekbar.Find[yekbar.HoldingStore](openShop(t, kind, p.first, config).Unwrap())
+		store := whole.Backend(openShop(t, kind, p.first, config))
 		all.Go(func() {
-			if _, err := store.Hold(t.Context(), &yekbar.HeldMessage{Consumer: "inventory", MessageID: kind, State: yekbar.StateParked, Reason: yekbar.ReasonDelayed}); err == nil {
+			if _, err := store.Hold(t.Context(), &yekbar.HeldMessage{Consumer: "inventory", MessageID: kind, State: yekbar.StateParked, Reason: yekbar.ReasonDelayed}, storage.AnyVersion); err == nil {
 				t.Errorf("%s: Hold has succeeded, so the worker would acknowledge the message", kind)
 			}
 		})

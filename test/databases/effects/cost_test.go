@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/test/harness/trips"
@@ -95,12 +96,12 @@ func (p *process) use(store yekbar.Store[tx], do effect.DoFunc) {
 // A takenStore hands over the effects that the test has taken, so a worker's polls cost no
 // round trips.
 type takenStore struct {
-	yekbar.Store[tx]
-	yekbar.HoldingStore
+	whole.Store[tx]
 	due chan []*yekbar.HeldMessage
 }
 
-func (s *takenStore) Unwrap() any { return s.Store }
+// Glance always lets the worker call TakeDue. In the database, the taken effects are not due any more.
+func (*takenStore) Glance(context.Context, string, bool) (due, keys bool) { return true, true }
 
 func (s *takenStore) TakeDue(context.Context, string, int, time.Duration) ([]*yekbar.HeldMessage, error) {
 	select {
@@ -119,12 +120,11 @@ func TestRoundTripsOfAnEffect(t *testing.T) {
 	counter := &trips.Counter{}
 	p := newSite(t, drivers.Named(t, "pgx"), service{PGX: true, Connections: 1, trips: counter}).start(nil, effect.Config{})
 	p.planMany(n)
-	holding, _ := yekbar.Find[yekbar.HoldingStore](p.store)
-	due, err := holding.TakeDue(t.Context(), effectName, n, time.Hour)
+	due, err := whole.Backend(p.store).TakeDue(t.Context(), effectName, n, time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
-	store := &takenStore{p.store, holding, make(chan []*yekbar.HeldMessage, 1)}
+	store := &takenStore{whole.Of(p.store), make(chan []*yekbar.HeldMessage, 1)}
 	store.due <- due
 	var between []int64 // two calls
 	var last int64

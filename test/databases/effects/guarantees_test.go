@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -142,8 +143,8 @@ var guarantees = []guarantee{
 		if err := p.wantUnknown("o1"); err != nil {
 			return err
 		}
-		store, _ := yekbar.Find[storage.RepeatStore](p.store)
-		if err := store.ReplayAnyway(s.Context(), effectName, "o1", nil, yekbar.Actor{Name: "ann", Reason: "a test"}); err != nil {
+		store := whole.Backend(p.store)
+		if err := store.ReplayAnyway(s.Context(), effectName, "o1", storage.AnyVersion, nil, yekbar.Actor{Name: "ann", Reason: "a test"}); err != nil {
 			s.Fatal(err)
 		}
 		p.settle()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 )
 
 // large is more than MariaDB takes in a statement by default.
@@ -33,7 +34,7 @@ func TestALargeAnswerIsNoFailure(t *testing.T) {
 			t.Fatal(err)
 		}
 		p.place("o1", nil)
-		operator, _ := yekbar.Find[yekbar.OperatorStore](p.store)
+		operator := whole.Backend(p.store)
 		p.runUntil("the charge is applied, or has failed", func() bool {
 			h := p.held("o1")
 			return h.State == "" || len(h.Errors) > 0

@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 )
@@ -44,7 +45,7 @@ func TestAPrunedKeyIsChargedAgain(t *testing.T) {
 		if err = errors.Join(boxErr, err); err != nil {
 			t.Fatal(err)
 		}
-		retention, _ := yekbar.Find[yekbar.RetentionStore](p.store)
+		retention := whole.Backend(p.store)
 		for _, card := range []string{"card 1", "card 1", "card 2"} {
 			_, err := retention.Watermark(t.Context(), "shop", time.Minute)
 			r, w := httptest.NewRequest(http.MethodPost, "/orders", strings.NewReader(card)), httptest.NewRecorder()

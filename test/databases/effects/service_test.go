@@ -18,6 +18,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -49,18 +50,15 @@ type service struct {
 
 // A onceStore is the store of a service with TakesOnce.
 type onceStore struct {
-	yekbar.Store[tx]
-	yekbar.HoldingStore
+	whole.Store[tx]
 	taken bool
 }
-
-func (s *onceStore) Unwrap() any { return s.Store }
 
 func (s *onceStore) TakeDue(ctx context.Context, consumer string, limit int, lease time.Duration) ([]*yekbar.HeldMessage, error) {
 	if s.taken {
 		return nil, nil
 	}
-	due, err := s.HoldingStore.TakeDue(ctx, consumer, limit, lease)
+	due, err := s.Store.TakeDue(ctx, consumer, limit, lease)
 	s.taken = len(due) > 0
 	return due, err
 }
@@ -132,8 +130,7 @@ func (s service) open(ctx context.Context, then effect.ThenFunc[tx], c effect.Co
 		return nil, nil, nil, err
 	}
 	if s.TakesOnce {
-		holding, _ := yekbar.Find[yekbar.HoldingStore](store)
-		store = &onceStore{Store: store, HoldingStore: holding}
+		store = &onceStore{Store: whole.Of(store)}
 	}
 	p := parts{store, s.charge(effect.HTTPClient(newClient())), then}
 	if s.Mistake != "" {

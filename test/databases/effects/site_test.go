@@ -9,7 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
-	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/store/storetest"
@@ -95,8 +95,7 @@ func (s *site) start(then effect.ThenFunc[tx], c effect.Config) *process {
 }
 
 func (p *process) inTx(fn func(context.Context, tx) error) error {
-	store, _ := yekbar.Find[yekbar.TxStore[tx]](p.store)
-	return store.InTx(p.Context(), fn)
+	return p.store.InTx(p.Context(), fn)
 }
 
 // place adds an order and plans its charge, in one transaction. If failure is not nil,
@@ -147,7 +146,7 @@ func (p *process) runUntil(what string, done func() bool) {
 // settle runs a worker until no charge is parked.
 func (p *process) settle() {
 	p.Helper()
-	counter, _ := yekbar.Find[storage.HeldCounter](p.store)
+	counter := whole.Backend(p.store)
 	p.runUntil("no charge is parked", func() bool {
 		held, err := counter.CountHeld(p.Context(), effectName)
 		if err != nil {
@@ -160,7 +159,7 @@ func (p *process) settle() {
 // held returns the held charge of an order.
 func (p *process) held(order string) *yekbar.HeldMessage {
 	p.Helper()
-	operator, _ := yekbar.Find[yekbar.OperatorStore](p.store)
+	operator := whole.Backend(p.store)
 	for h, err := range operator.Held(p.Context(), yekbar.HeldFilter{Consumer: effectName, MessageID: order}) {
 		if err != nil {
 			p.Fatal(err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -40,7 +41,7 @@ type parts struct {
 // wrongStore and process.place.
 func (s service) spoil(p *parts) {
 	right := *p
-	p.store = newWrongStore(s, right.store)
+	p.store = &wrongStore{whole.Of(right.store), s}
 	switch s.Mistake {
 	case changesKeys:
 		p.do = func(ctx context.Context, c *effect.Call) ([]byte, error) {
@@ -50,8 +51,7 @@ func (s service) spoil(p *parts) {
 	case recordsLater:
 		p.do = func(ctx context.Context, c *effect.Call) ([]byte, error) {
 			answer, err := right.do(ctx, c)
-			calls, _ := yekbar.Find[storage.EffectStore](right.store)
-			_, _, recordErr := calls.BeginCall(ctx, effectName, c.ID, 0)
+			_, _, recordErr := whole.Backend(right.store).BeginCall(ctx, effectName, c.ID, storage.AnyVersion, 0)
 			return answer, errors.Join(err, recordErr)
 		}
 	case callsInChange:
@@ -70,26 +70,13 @@ func (s service) spoil(p *parts) {
 
 // A wrongStore makes the mistakes that concern the database.
 type wrongStore struct {
-	yekbar.Store[tx]
-	storage.EffectStore
-	storage.EffectOperator
-	storage.RepeatStore
+	whole.Store[tx]
 	service
 }
 
-func newWrongStore(s service, right yekbar.Store[tx]) *wrongStore {
-	wrong := &wrongStore{Store: right, service: s}
-	wrong.EffectStore, _ = yekbar.Find[storage.EffectStore](right)
-	wrong.EffectOperator, _ = yekbar.Find[storage.EffectOperator](right)
-	wrong.RepeatStore, _ = yekbar.Find[storage.RepeatStore](right)
-	return wrong
-}
-
-func (s *wrongStore) Unwrap() any { return s.Store }
-
-func (s *wrongStore) BeginCall(ctx context.Context, consumer, messageID string, repeat time.Duration) (storage.EffectCalls, bool, error) {
+func (s *wrongStore) BeginCall(ctx context.Context, consumer, messageID string, version yekbar.Version, repeat time.Duration) (storage.EffectCalls, bool, error) {
 	if s.Mistake != recordsLater && s.Mistake != countsFromLast {
-		return s.EffectStore.BeginCall(ctx, consumer, messageID, repeat)
+		return s.Store.BeginCall(ctx, consumer, messageID, version, repeat)
 	}
 	found, err := s.FindCalls(ctx, consumer, []string{messageID})
 	c, known := found[messageID]
@@ -101,7 +88,7 @@ func (s *wrongStore) BeginCall(ctx context.Context, consumer, messageID string, 
 	case s.Mistake == countsFromLast && c.Now.Sub(c.CalledAt) < repeat:
 		repeat = effect.Forever
 	}
-	return s.EffectStore.BeginCall(ctx, consumer, messageID, repeat)
+	return s.Store.BeginCall(ctx, consumer, messageID, version, repeat)
 }
 
 func (s *wrongStore) UndoCalls(ctx context.Context, consumer, messageID string, c storage.EffectCalls) (bool, error) {
@@ -112,14 +99,14 @@ func (s *wrongStore) UndoCalls(ctx context.Context, consumer, messageID string, 
 		}
 		c = found[messageID]
 	}
-	return s.EffectStore.UndoCalls(ctx, consumer, messageID, c)
+	return s.Store.UndoCalls(ctx, consumer, messageID, c)
 }
 
-func (s *wrongStore) ReplayAnyway(ctx context.Context, consumer, messageID string, payload []byte, by yekbar.Actor) error {
+func (s *wrongStore) ReplayAnyway(ctx context.Context, consumer, messageID string, version yekbar.Version, payload []byte, by yekbar.Actor) error {
 	if s.Mistake == replayForgets {
-		return s.RepeatEffect(ctx, consumer, messageID, "", by)
+		return s.RepeatEffect(ctx, consumer, messageID, version, "", by)
 	}
-	return s.RepeatStore.ReplayAnyway(ctx, consumer, messageID, payload, by)
+	return s.Store.ReplayAnyway(ctx, consumer, messageID, version, payload, by)
 }
 
 func (s *wrongStore) Bind(tx tx) (yekbar.Session, error) {
@@ -127,17 +114,17 @@ func (s *wrongStore) Bind(tx tx) (yekbar.Session, error) {
 	if err != nil || s.Mistake != reversesOrder {
 		return session, err
 	}
-	return reversingSession{session.(storage.EffectSession), s.service, tx}, nil
+	return reversingSession{session.(storage.Session), s.service, tx}, nil
 }
 
 type reversingSession struct {
-	storage.EffectSession
+	storage.Session
 	service
 	tx tx
 }
 
 func (s reversingSession) PlanEffect(ctx context.Context, h *yekbar.HeldMessage, wait time.Duration) (yekbar.Claimed, error) {
-	got, err := s.EffectSession.PlanEffect(ctx, h, wait)
+	got, err := s.Session.PlanEffect(ctx, h, wait)
 	if err != nil {
 		return got, err
 	}

@@ -178,8 +178,7 @@ func execute(ctx context.Context, in tx, text string, args ...any) (err error) {
 
 // inTx runs fn in a transaction of the store.
 func (w *wallet) inTx(ctx context.Context, fn func(context.Context, tx) error) error {
-	store, _ := yekbar.Find[yekbar.TxStore[tx]](w.store)
-	return store.InTx(ctx, fn)
+	return w.store.InTx(ctx, fn)
 }
 
 func (w *wallet) must(err error) {

@@ -28,6 +28,7 @@ func TestMain(m *testing.M) { os.Exit(servers.Main(m)) }
 type consumer interface {
 	ProcessBatch(context.Context, []*yekbar.Message) []yekbar.BatchResult
 	WhyAlone() error
+	Check(context.Context) error
 }
 
 // A database has a table of states, each with a version and a count of its steps back.

@@ -26,7 +26,7 @@ func TestClaimWaitLimitsTheWholeWaitForAnEntity(t *testing.T) {
 			for i := range consumers {
 				c, err := db.newConsumer(guard)
 				must.Succeed(t, err)
-				must.Succeed(t, c.(yekbar.Checker).Check(t.Context()))
+				must.Succeed(t, c.Check(t.Context()))
 				consumers[i] = c
 			}
 			var all sync.WaitGroup

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/yekbar-go/yekbar/httpkey"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -76,7 +77,7 @@ func TestConnectCommitsOnlyWhatItsClientSeesSucceed(t *testing.T) {
 		for _, kind := range []string{"Unary", "ClientStream", "ServerStream"} {
 			for _, version := range []int{1, 2} {
 				t.Run(fmt.Sprint(protocol, "/", kind, "/HTTP", version), func(t *testing.T) {
-					store := memstore.New()
+					store := memtest.New()
 					h, err := httpkey.New("shop", store, connectService, httpkey.Config{Caller: httpkey.Anyone})
 					if err != nil {
 						t.Fatal(err)

@@ -6,10 +6,8 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/outbox"
 )
 
 // TestCountsDontGrowWithTheTable has one consumer with only parked messages, and one with only
@@ -61,19 +59,19 @@ func (s *site) wantFewReads(what string, do func()) {
 }
 
 func (s *site) wantTally(f yekbar.HeldFilter, want int) {
-	got, err := abilities.Of(s.store).Surveyor.Tally(s.Context(), f, f.Limit)
+	got, err := s.backend.Tally(s.Context(), f, f.Limit)
 	if err != nil || got.Count != int64(want) || got.Reasons["planned"] != int64(want) {
 		s.Errorf("Tally of %+v returned %+v and %v, want %d messages", f, got, err, want)
 	}
 }
 
 func (s *site) wantListed(f yekbar.HeldFilter, want int) {
-	can, heads, whole := abilities.Of(s.store), 0, 0
-	for _, err := range can.Surveyor.Heads(s.Context(), storage.HeadFilter{HeldFilter: f}) {
+	heads, whole := 0, 0
+	for _, err := range s.backend.Heads(s.Context(), storage.HeadFilter{HeldFilter: f}) {
 		must.Succeed(s, err)
 		heads++
 	}
-	for _, err := range can.Operator.Held(s.Context(), f) {
+	for _, err := range s.backend.Held(s.Context(), f) {
 		must.Succeed(s, err)
 		whole++
 	}
@@ -90,8 +88,7 @@ func TestTheOutboxGaugeStopsAtItsLimit(t *testing.T) {
 SELECT 0, 'dead', 'orders', '', i, '', '', '', '[]' FROM generate_series(1, 20000) i`)
 
 	const limit = 200
-	box, _ := yekbar.Find[outbox.Backend](s.store)
-	stats, err := box.OutboxQueue().(outbox.SurveyQueue).StatsUpTo(s.Context(), limit)
+	stats, err := s.backend.OutboxQueue().StatsUpTo(s.Context(), limit)
 	must.Succeed(s, err)
 
 	s.exec("SELECT pg_stat_force_next_flush()")

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/await"
@@ -22,10 +21,9 @@ func TestConsumersThatAskTogetherGetTheirOwnAnswers(t *testing.T) {
 		t.Run(store, func(t *testing.T) {
 			t.Parallel()
 			s, ctx := newSite(t, store, 1), t.Context()
-			can := abilities.Of(s.store)
 			for name, want := range wanted {
-				must.Get(s.holding.TakeDue(ctx, name, 1, time.Hour))
-				must.Succeed(t, can.Operator.SetPaused(ctx, name, want.paused, yekbar.Actor{Name: "ann", Reason: name}))
+				must.Get(s.backend.TakeDue(ctx, name, 1, time.Hour))
+				must.Succeed(t, s.backend.SetPaused(ctx, name, want.paused, yekbar.Actor{Name: "ann", Reason: name}))
 			}
 			s.park("due", "m", "", 0)
 			s.park("key", "m", "k", time.Hour)
@@ -36,8 +34,8 @@ func TestConsumersThatAskTogetherGetTheirOwnAnswers(t *testing.T) {
 				var asking sync.WaitGroup
 				for name, want := range wanted {
 					asking.Go(func() {
-						due, keys := can.Glance.Glance(ctx, name, true)
-						by, paused, err := can.Operator.Paused(ctx, name)
+						due, keys := s.backend.Glance(ctx, name, true)
+						by, paused, err := s.backend.Paused(ctx, name)
 						if got := (answer{due && want.due, keys, paused}); got != want || err != nil || paused && by.Reason != name {
 							t.Errorf("%s: got %+v, %v and %v, want %+v", name, got, by, err, want)
 						}
@@ -49,16 +47,16 @@ func TestConsumersThatAskTogetherGetTheirOwnAnswers(t *testing.T) {
 			})
 
 			if s.dialect == schema.PostgreSQL {
-				s.glanceInTrouble(can)
+				s.glanceInTrouble()
 			}
 		})
 	}
 }
 
 // glanceInTrouble wants an idle worker to look for itself, and to learn of pauses all the same.
-func (s *site) glanceInTrouble(can *abilities.Set) {
+func (s *site) glanceInTrouble() {
 	s.exec("SET default_transaction_read_only = on")
-	if due, _ := can.Glance.Glance(s.Context(), "idle", false); !due {
+	if due, _ := s.backend.Glance(s.Context(), "idle", false); !due {
 		s.Error("a glance has hidden that the server takes no writes")
 	}
 
@@ -72,11 +70,11 @@ func (s *site) glanceInTrouble(can *abilities.Set) {
 	var asking sync.WaitGroup
 	defer asking.Wait()
 	asking.Go(func() {
-		if due, _ := can.Glance.Glance(ctx, "idle", false); !due {
+		if due, _ := s.backend.Glance(ctx, "idle", false); !due {
 			s.Error("a glance has hidden its error")
 		}
 	})
-	if _, _, err := can.Operator.Paused(ctx, "idle"); err != nil {
+	if _, _, err := s.backend.Paused(ctx, "idle"); err != nil {
 		s.Errorf("Paused failed while the held messages were locked: %v", err)
 	}
 }

@@ -88,8 +88,7 @@ func TestACommitRingsOnlyForThoseWithWork(t *testing.T) {
 	for _, store := range []string{"pgxstore", "modernc"} {
 		t.Run(store, func(t *testing.T) {
 			s := newSite(t, store, 2)
-			backend, _ := yekbar.Find[outbox.Backend](s.store)
-			bell := backend.OutboxBell()
+			bell := s.backend.OutboxBell()
 			wantRung := func(want string, do func()) {
 				t.Helper()
 				bells := []<-chan struct{}{bell.Rung(), bell.EffectRung("charge"), bell.EffectRung("mail")}

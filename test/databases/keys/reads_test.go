@@ -12,7 +12,6 @@ import (
 	"modernc.org/sqlite"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -119,7 +118,7 @@ func (s *site) drain(each int) {
 	for range calls {
 		var ids []string
 		reads = append(reads, s.reads(func() {
-			hs, err := s.holding.TakeDue(s.Context(), consumer, limit, time.Hour)
+			hs, err := s.backend.TakeDue(s.Context(), consumer, limit, time.Hour)
 			must.Succeed(s, err)
 			keys := map[string]bool{}
 			for _, h := range hs {
@@ -146,11 +145,11 @@ func (s *site) drain(each int) {
 
 // readKeys reads the held keys as a worker does.
 func (s *site) readKeys() {
-	for _, f := range []abilities.KeyFilter{{Among: []string{"k", "h", "k3000", "h1", "missing"}}, {Limit: 10}} {
+	for _, f := range []storage.KeyFilter{{Among: []string{"k", "h", "k3000", "h1", "missing"}}, {Limit: 10}} {
 		var keys []string
 		reads := s.reads(func() {
 			var err error
-			keys, err = s.holding.HeldKeys(abilities.WithKeyFilter(s.Context(), f), consumer)
+			keys, err = s.backend.HeldKeys(s.Context(), consumer, f)
 			must.Succeed(s, err)
 		})
 		most := mostReads
@@ -172,14 +171,13 @@ func TestOneMessageIsFoundByItsID(t *testing.T) {
 				t.Parallel()
 				s := newCountingSite(t, store, statistics)
 				s.fill(true, batch{"go", 2 * mostReads, ownKey, old})
-				effects, _ := yekbar.Find[storage.EffectStore](s.store)
-				hs, err := s.holding.TakeDue(s.Context(), consumer, calls, time.Hour)
+				hs, err := s.backend.TakeDue(s.Context(), consumer, calls, time.Hour)
 				if len(hs) != calls {
 					t.Fatalf("TakeDue returned %d messages and %v, want %d", len(hs), err, calls)
 				}
 				for _, h := range hs {
 					reads := s.reads(func() {
-						_, _, err := effects.BeginCall(storage.IfVersion(s.Context(), h.Version), consumer, h.MessageID, 0)
+						_, _, err := s.backend.BeginCall(s.Context(), consumer, h.MessageID, h.Version, 0)
 						must.Succeed(s, err)
 						_, err = s.store.Attempt(s.Context(), []yekbar.Claim{{Consumer: consumer, MessageID: h.MessageID, FromParked: true}},
 							func(context.Context, any, []int) error { return nil })

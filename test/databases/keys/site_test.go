@@ -13,7 +13,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -29,7 +31,7 @@ const consumer = "shop"
 type site struct {
 	testing.TB
 	store   yekbar.Store[any]
-	holding yekbar.HoldingStore
+	backend storage.Backend
 	db      *sql.DB        // has the store's connections
 	another func() *sql.DB // opens other connections
 	dialect schema.Dialect
@@ -70,11 +72,9 @@ func newSQLSite(t testing.TB, d drivers.Driver, conns int) *site {
 
 // prepareSite creates the tables.
 func prepareSite(t testing.TB, store yekbar.Store[any], another func() *sql.DB) *site {
-	s := &site{TB: t, store: store, another: another}
-	s.holding, _ = yekbar.Find[yekbar.HoldingStore](s.store)
-	common, _ := yekbar.Find[*sqlstore.Store](s.store)
-	s.db, s.dialect, _ = common.Database()
-	must.Succeed(s, common.Migrate(t.Context()))
+	s := &site{TB: t, store: store, backend: whole.Backend(store), another: another}
+	s.db, s.dialect, _ = whole.SQLOf(store).Database()
+	must.Succeed(s, whole.SQLOf(store).Migrate(t.Context()))
 	rows := make([]string, 1000)
 	for n := range rows {
 		rows[n] = fmt.Sprintf("(%d)", n)

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/headstart"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -58,14 +58,14 @@ func (s *site) buffers(do func()) int {
 }
 
 func (s *site) park(consumer, id, key string, delay time.Duration) {
-	must.Get(s.holding.Hold(s.Context(), &yekbar.HeldMessage{
+	must.Get(s.backend.Hold(s.Context(), &yekbar.HeldMessage{
 		Consumer: consumer, MessageID: id, State: yekbar.StateParked, Reason: yekbar.ReasonPlanned,
 		Delay: delay, Ordered: key != "", Message: yekbar.Message{OrderingKey: key},
-	}))
+	}, storage.AnyVersion))
 }
 
 func (s *site) take(n int) (ids []string) {
-	for _, h := range must.Get(s.holding.TakeDue(s.Context(), consumer, n, time.Hour)) {
+	for _, h := range must.Get(s.backend.TakeDue(s.Context(), consumer, n, time.Hour)) {
 		ids = append(ids, h.MessageID)
 	}
 	return ids
@@ -75,7 +75,6 @@ func TestLooksSkipWhatAnOldSnapshotKeeps(t *testing.T) {
 	for _, store := range []string{"pgxstore", "mysql", "MySQL"} {
 		t.Run(store, func(t *testing.T) {
 			s := newBufferSite(t, store)
-			can := abilities.Of(s.store)
 			s.leaveLeftovers()
 
 			wantCheap := func(what string, do func()) {
@@ -94,7 +93,7 @@ func TestLooksSkipWhatAnOldSnapshotKeeps(t *testing.T) {
 			await.True(t, time.Minute, "a new message is taken", func() bool { return len(s.take(limit)) == 1 })
 			wantCheap("TakeDue with Tally", func() {
 				s.take(limit)
-				parked := must.Get(can.Surveyor.Tally(t.Context(), yekbar.HeldFilter{Consumer: consumer, State: yekbar.StateParked, Limit: 10}, 10))
+				parked := must.Get(s.backend.Tally(t.Context(), yekbar.HeldFilter{Consumer: consumer, State: yekbar.StateParked, Limit: 10}, 10))
 				if parked.Count != 1 {
 					t.Errorf("Tally counted %d messages, want 1", parked.Count)
 				}
@@ -106,7 +105,7 @@ func TestLooksSkipWhatAnOldSnapshotKeeps(t *testing.T) {
 			}
 
 			if s.dialect == schema.PostgreSQL {
-				can.HeadStarts.ExpectHeadStarts(consumer)
+				s.backend.ExpectHeadStarts(consumer)
 				wantCheap("TakeDue with head starts", func() { s.take(limit) })
 			}
 		})
@@ -121,7 +120,7 @@ func TestHeadStartsAreFoundBehindBlockedMessages(t *testing.T) {
 			s.fill(false, batch{"head", 1, "'h'", dead}, batch{"waits", many, "'h'", old})
 			s.park(consumer, "waits-too", "h", 0)
 			s.take(limit)
-			abilities.Of(s.store).HeadStarts.ExpectHeadStarts(consumer)
+			s.backend.ExpectHeadStarts(consumer)
 
 			s.park(consumer, "flood", "", 0)
 			s.park(consumer, "busy", "k", -headstart.Short)

@@ -16,7 +16,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/run/handling"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/worker"
@@ -107,11 +109,11 @@ func (s aheadShop) park(id, payload string) []yekbar.Claim {
 		Consumer: "shop", MessageID: id, State: yekbar.StateParked, Reason: yekbar.ReasonMadeWay,
 		Message: yekbar.Message{ID: id, Payload: []byte(payload)},
 	}
-	if _, err := other.Hold(s.Context(), h); err != nil {
+	if _, err := whole.Backend(other).Hold(s.Context(), h, storage.AnyVersion); err != nil {
 		s.Fatal(err)
 	}
 
-	due, err := other.TakeDue(s.Context(), "shop", 1, time.Minute)
+	due, err := whole.Backend(other).TakeDue(s.Context(), "shop", 1, time.Minute)
 	if err != nil || len(due) != 1 {
 		s.Fatalf("%d messages are due: %v", len(due), err)
 	}

@@ -10,7 +10,9 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -23,7 +25,7 @@ func TestPgxStoreAttemptsOnALostConnection(t *testing.T) {
 	s := openShop(t, url, p.URL(), nil)
 	defer p.CutAll() // otherwise the pool waits for the silent connections
 	addFailure := func(ctx context.Context) error {
-		_, err := s.store.AddFailure(ctx, "shop", "m-1", "failed")
+		_, err := whole.Backend(s.store).AddFailure(ctx, "shop", "m-1", "failed")
 		return err
 	}
 	lock := func(ctx context.Context) error { // as Hold does
@@ -35,10 +37,13 @@ func TestPgxStoreAttemptsOnALostConnection(t *testing.T) {
 	}
 	for name, c := range map[string]struct{ lost, next func(context.Context) error }{
 		"AddFailure":    {lock, addFailure},
-		"ClearAttempts": {addFailure, func(ctx context.Context) error { return s.store.ClearAttempts(ctx, "shop", "m-1") }},
-		"Hold":          {addFailure, func(ctx context.Context) error { _, err := s.store.Hold(ctx, heldTea()); return err }},
+		"ClearAttempts": {addFailure, func(ctx context.Context) error { return whole.Backend(s.store).ClearAttempts(ctx, "shop", "m-1") }},
+		"Hold": {addFailure, func(ctx context.Context) error {
+			_, err := whole.Backend(s.store).Hold(ctx, heldTea(), storage.AnyVersion)
+			return err
+		}},
 	} {
-		must(s.store.AddFailure(t.Context(), "shop", "m-1", "failed"))(t)
+		must(whole.Backend(s.store).AddFailure(t.Context(), "shop", "m-1", "failed"))(t)
 		silent := p.Arm(proxy.Fault{Do: proxy.SilentBefore, On: func(m proxy.Message) bool {
 			return proxy.Contains("UPDATE stock")(m) || proxy.Contains("SET changed_at")(m)
 		}})
@@ -61,14 +66,14 @@ func TestPgxStoreOwnWritesUnderSerializable(t *testing.T) {
 	s := openShop(t, servers.PostgreSQL(t), "", func(c *pgxpool.Config) {
 		c.ConnConfig.RuntimeParams["default_transaction_isolation"] = "serializable"
 	})
-	ctx, q := t.Context(), s.store.OutboxQueue()
-	must(s.store.AddFailure(ctx, "shop", "m-1", "failed"))(t)
+	ctx, q := t.Context(), whole.Backend(s.store).OutboxQueue()
+	must(whole.Backend(s.store).AddFailure(ctx, "shop", "m-1", "failed"))(t)
 	row := s.post(must(q.Lease(ctx, "relay", nil, time.Hour))(t).Lanes, 1)[0]
 	done := make(chan error, 2)
 	err := pgx.BeginFunc(ctx, s.observer, func(tx pgx.Tx) error {
 		must(tx.Exec(ctx, "UPDATE yekbar.attempts SET failed = 2; UPDATE yekbar.outbox_messages SET attempts = 0"))(t)
-		go func() { done <- s.store.ClearAttempts(ctx, "shop", "m-1") }()
-		go func() { _, err := q.Settle(ctx, []outbox.Settled{{Row: row, Sent: true}}, false); done <- err }()
+		go func() { done <- whole.Backend(s.store).ClearAttempts(ctx, "shop", "m-1") }()
+		go func() { _, err := q.Settle(ctx, []outboxtable.Settled{{Row: row, Sent: true}}, false); done <- err }()
 		s.waitFor("SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'", 2)
 		return nil
 	})

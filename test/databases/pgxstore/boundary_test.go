@@ -10,6 +10,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -138,7 +140,7 @@ func (s *shop) makeDead(id string) {
 			s.Errorf("before the message is dead, by %s: %v", name, err)
 		}
 	}
-	held, err := s.store.Hold(s.Context(), &yekbar.HeldMessage{Consumer: "shop", MessageID: id, State: yekbar.StateDead, Reason: yekbar.ReasonBoundary})
+	held, err := whole.Backend(s.store).Hold(s.Context(), &yekbar.HeldMessage{Consumer: "shop", MessageID: id, State: yekbar.StateDead, Reason: yekbar.ReasonBoundary}, storage.AnyVersion)
 	if err != nil || !held {
 		s.Errorf("Hold: %v, %v", held, err)
 	}

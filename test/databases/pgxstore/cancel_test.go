@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 )
 
 // The caller's context is cancelled at random moments. Claim and change are
@@ -86,7 +87,7 @@ func TestPgxStoreCancelledAtEachStep(t *testing.T) {
 	// Without a handler, the store asks the server to stop, and the server
 	// confirms it.
 	ctx, cancel := cancelAsleep()
-	_, err := s.store.AttemptStatements(ctx, shopClaim("m-1"), [][]yekbar.Statement{{{SQL: "SELECT pg_sleep(60)"}}})
+	_, err := whole.SQLOf(s.store).AttemptStatements(ctx, shopClaim("m-1"), [][]yekbar.Statement{{{SQL: "SELECT pg_sleep(60)"}}})
 	cancel()
 	wantIs(t, err, context.Canceled)
 	if errors.Is(err, yekbar.ErrCommitUnknown) {

@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -31,16 +31,12 @@ func TestImitatedServersAreRefusedByName(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	type store interface {
-		yekbar.Checker
-		storage.Migrator
-	}
-	stores := []store{pgxstore.New(pool, pgxstore.Config{}), sqlstore.New(db, sqlstore.PostgreSQL, sqlstore.Config{})}
+	stores := []any{pgxstore.New(pool, pgxstore.Config{}), sqlstore.New(db, sqlstore.PostgreSQL, sqlstore.Config{})}
 
 	const lock, missing = "pg_try_advisory_xact_lock_shared(bigint) RETURNS boolean", "RAISE feature_not_supported"
 	define("version() RETURNS text", "RETURN 'PostgreSQL 16'")
 	define(lock, "RETURN true")
-	if _, _, err := stores[0].SchemaVersion(ctx); err != nil {
+	if _, _, err := whole.SQLOf(stores[0]).SchemaVersion(ctx); err != nil {
 		t.Errorf("a PostgreSQL that hides its platform: %v", err)
 	}
 	define(lock, missing)
@@ -56,7 +52,8 @@ func TestImitatedServersAreRefusedByName(t *testing.T) {
 	} {
 		define("version() RETURNS text", "RETURN '"+version+"'")
 		for _, s := range stores {
-			for what, err := range map[string]error{"Check": s.Check(ctx), "Migrate": s.Migrate(ctx), "MigrateTo": s.MigrateTo(ctx, 2)} {
+			migrator := whole.SQLOf(s)
+			for what, err := range map[string]error{"Check": whole.Backend(s).Check(ctx), "Migrate": migrator.Migrate(ctx), "MigrateTo": migrator.MigrateTo(ctx, 2)} {
 				if !errors.Is(err, yekbar.ErrEnvironment) || !strings.Contains(err.Error(), want) {
 					t.Errorf("%T: %s returned %v, want ErrEnvironment with %q", s, what, err, want)
 				}

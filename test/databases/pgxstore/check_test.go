@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -165,7 +166,7 @@ func TestPgxStoreRights(t *testing.T) {
 	}
 	// If the schema exists, Migrate needs no right to create one.
 	theirs := pgxstore.New(pool, pgxstore.Config{Schema: "theirs"})
-	if err := errors.Join(theirs.Migrate(t.Context()), theirs.Check(t.Context()), theirs.MigrateTo(t.Context(), 0)); err != nil {
+	if err := errors.Join(theirs.Migrate(t.Context()), theirs.Check(t.Context()), whole.SQLOf(theirs).MigrateTo(t.Context(), 0)); err != nil {
 		t.Errorf("in a schema that the role owns: %v", err)
 	}
 	if s.number("SELECT count(*) FROM pg_namespace WHERE nspname = 'theirs'") != 1 {

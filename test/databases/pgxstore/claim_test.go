@@ -11,6 +11,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -73,7 +75,7 @@ func TestPgxStoreLockTimeoutComesBack(t *testing.T) {
 						t.Error(err)
 					}
 				}
-				_, err := s.store.AttemptStatements(t.Context(), shopClaim("d"), [][]yekbar.Statement{{{SQL: "CREATE TABLE setting AS SELECT current_setting('lock_timeout') AS s"}}})
+				_, err := whole.SQLOf(s.store).AttemptStatements(t.Context(), shopClaim("d"), [][]yekbar.Statement{{{SQL: "CREATE TABLE setting AS SELECT current_setting('lock_timeout') AS s"}}})
 				if err != nil {
 					t.Error(err)
 				}
@@ -192,7 +194,7 @@ func TestPgxStoreSearchPath(t *testing.T) {
 	if err == nil || !yekbar.CountsAsAttempt(err) {
 		t.Errorf("a collision in another schema: %v", err)
 	}
-	got, err := s.store.AttemptStatements(t.Context(), shopClaim("m-1"), [][]yekbar.Statement{{{SQL: collide}}})
+	got, err := whole.SQLOf(s.store).AttemptStatements(t.Context(), shopClaim("m-1"), [][]yekbar.Statement{{{SQL: collide}}})
 	if err == nil {
 		t.Errorf("a collision in another schema: no error, but %+v", got)
 	}
@@ -215,7 +217,7 @@ func TestPgxStoreTriggersCollisionIsNoDuplicate(t *testing.T) {
 	if got, err := s.store.Attempt(t.Context(), shopClaim("m-1"), takeOne); err == nil {
 		t.Errorf("no error, but %+v", got)
 	}
-	if got, err := s.store.AttemptStatements(t.Context(), shopClaim("m-1"), [][]yekbar.Statement{{}}); err == nil {
+	if got, err := whole.SQLOf(s.store).AttemptStatements(t.Context(), shopClaim("m-1"), [][]yekbar.Statement{{}}); err == nil {
 		t.Errorf("statements: no error, but %+v", got)
 	}
 	s.wantStored(0)
@@ -230,7 +232,7 @@ func TestPgxStoreSwallowedClaimIsNotApplied(t *testing.T) {
 		CREATE TRIGGER gulp BEFORE INSERT ON yekbar.processed_messages FOR EACH ROW EXECUTE FUNCTION swallow()`)
 	_, err := s.store.Attempt(t.Context(), shopClaim("m-1"), takeOne)
 	wantIs(t, err, yekbar.ErrTransient)
-	_, err = s.store.AttemptStatements(t.Context(), shopClaim("m-1"), [][]yekbar.Statement{{{SQL: "UPDATE stock SET units = units - 1"}}})
+	_, err = whole.SQLOf(s.store).AttemptStatements(t.Context(), shopClaim("m-1"), [][]yekbar.Statement{{{SQL: "UPDATE stock SET units = units - 1"}}})
 	wantIs(t, err, yekbar.ErrSchema)
 	s.wantStored(0)
 }
@@ -249,11 +251,11 @@ func TestPgxStoreGerman(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "doppelter Schlüsselwert") || !yekbar.CountsAsAttempt(err) {
 		t.Errorf("a unique violation in a business table: %v", err)
 	}
-	if _, err := s.store.AttemptStatements(t.Context(), shopClaim("m-1"), [][]yekbar.Statement{{{SQL: collide}}}); err == nil {
+	if _, err := whole.SQLOf(s.store).AttemptStatements(t.Context(), shopClaim("m-1"), [][]yekbar.Statement{{{SQL: collide}}}); err == nil {
 		t.Error("a unique violation in a business table, as a statement: no error")
 	}
 	re := (*yekbar.RowsError)(nil)
-	_, err = s.store.AttemptStatements(t.Context(), shopClaim("m-1"), [][]yekbar.Statement{{{SQL: "DELETE FROM stock WHERE sku = 'none'", MinRows: 2}}})
+	_, err = whole.SQLOf(s.store).AttemptStatements(t.Context(), shopClaim("m-1"), [][]yekbar.Statement{{{SQL: "DELETE FROM stock WHERE sku = 'none'", MinRows: 2}}})
 	if !errors.As(err, &re) || re.Rows != 0 {
 		t.Errorf("too few rows: %v", err)
 	}
@@ -280,7 +282,7 @@ func TestPgxStoreGerman(t *testing.T) {
 func TestPgxStoreSessionClaimsParked(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	if held, err := s.store.Hold(t.Context(), heldTea()); !held || err != nil {
+	if held, err := whole.Backend(s.store).Hold(t.Context(), heldTea(), storage.AnyVersion); !held || err != nil {
 		t.Fatal(held, err)
 	}
 	claim := shopClaim("m-1")[0]

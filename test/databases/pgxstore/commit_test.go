@@ -13,6 +13,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -167,7 +169,10 @@ func TestPgxStoreSynchronousWaitCancelled(t *testing.T) {
 		t.Run(mode.String()+", the call of an effect", func(t *testing.T) {
 			s := open(t)
 			planAlone(t, pgxstore.New(s.observer, pgxstore.Config{}), "e-1", false)
-			cancelled(s, func() error { _, _, err := s.store.BeginCall(t.Context(), "charge", "e-1", 0); return err })
+			cancelled(s, func() error {
+				_, _, err := whole.Backend(s.store).BeginCall(t.Context(), "charge", "e-1", storage.AnyVersion, 0)
+				return err
+			})
 		})
 	}
 }
@@ -186,7 +191,7 @@ func TestPgxStoreCommitRefused(t *testing.T) {
 				return err
 			},
 			"statements": func() error {
-				_, err := s.store.AttemptStatements(t.Context(), shopClaim("m-1"), [][]yekbar.Statement{{{SQL: "INSERT INTO slots VALUES (1)"}}})
+				_, err := whole.SQLOf(s.store).AttemptStatements(t.Context(), shopClaim("m-1"), [][]yekbar.Statement{{{SQL: "INSERT INTO slots VALUES (1)"}}})
 				return err
 			},
 		} {

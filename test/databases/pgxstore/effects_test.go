@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 )
@@ -20,7 +21,7 @@ func planCharge(ctx context.Context, store *pgxstore.Store, tx pgx.Tx, id string
 	if err != nil {
 		return err
 	}
-	_, err = session.(storage.EffectSession).PlanEffect(ctx, &yekbar.HeldMessage{
+	_, err = session.(storage.Session).PlanEffect(ctx, &yekbar.HeldMessage{
 		Consumer: "charge", MessageID: id, State: yekbar.StateParked, Reason: yekbar.ReasonPlanned, Ordered: ordered,
 		Message: yekbar.Message{ID: id, OrderingKey: "customer-1", Payload: []byte("12.50")},
 	}, longWait)
@@ -48,7 +49,7 @@ func TestPgxStoreEffectRoundTrips(t *testing.T) {
 		before := counter.Count()
 		planAlone(t, s.store, id, true)
 		planned := counter.Count()
-		if _, begun, err := s.store.BeginCall(t.Context(), "charge", id, 0); err != nil || !begun {
+		if _, begun, err := whole.Backend(s.store).BeginCall(t.Context(), "charge", id, storage.AnyVersion, 0); err != nil || !begun {
 			t.Fatalf("BeginCall returned begun %v and error %v", begun, err)
 		}
 		if id == "e-1" {
@@ -147,7 +148,7 @@ func TestPgxStoreQueuedFailureIsNotThatOfTheEffect(t *testing.T) {
 				"PlanEffect": func(ctx context.Context, tx pgx.Tx) error { return planCharge(ctx, s.store, tx, "e-1", true) },
 				"Installation": func(ctx context.Context, tx pgx.Tx) error { // a process's first Plan calls it
 					session, _ := s.store.Bind(tx)
-					_, err := session.(storage.EffectSession).Installation(ctx)
+					_, err := session.(storage.Session).Installation(ctx)
 					return err
 				},
 			} {
@@ -193,7 +194,7 @@ func TestPgxStoreEffectTooLarge(t *testing.T) {
 	s := newShop(t)
 	err := s.store.InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
 		session, _ := s.store.Bind(tx)
-		_, err := session.(storage.EffectSession).PlanEffect(ctx, &yekbar.HeldMessage{
+		_, err := session.(storage.Session).PlanEffect(ctx, &yekbar.HeldMessage{
 			Consumer: "charge", MessageID: "e-1", State: yekbar.StateParked, Reason: yekbar.ReasonPlanned,
 			Message: yekbar.Message{Payload: make([]byte, 1<<30)}, // it is never read, so it takes no memory
 		}, longWait)
@@ -208,7 +209,7 @@ func TestPgxStoreEffectTooLarge(t *testing.T) {
 func TestPgxStoreEffectWakes(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	rung := s.store.OutboxBell().Rung()
+	rung := whole.Backend(s.store).OutboxBell().Rung()
 	_, err := s.store.Attempt(t.Context(), shopClaim("m-1"), func(ctx context.Context, tx pgx.Tx, _ []int) error {
 		err := planCharge(ctx, s.store, tx, "e-1", false)
 		select {
@@ -233,7 +234,7 @@ func TestPgxStoreEffectRepeatForever(t *testing.T) {
 	eachMode(t, func(t *testing.T, s *shop) {
 		planAlone(t, s.store, "e-1", false)
 		for calls := 1; calls <= 2; calls++ {
-			c, begun, err := s.store.BeginCall(t.Context(), "charge", "e-1", 1<<63-1)
+			c, begun, err := whole.Backend(s.store).BeginCall(t.Context(), "charge", "e-1", storage.AnyVersion, 1<<63-1)
 			if err != nil || !begun || c.Calls != calls {
 				t.Errorf("BeginCall %d returned %+v, %v, %v", calls, c, begun, err)
 			}

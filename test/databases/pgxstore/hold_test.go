@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -14,7 +16,7 @@ import (
 func TestPgxStoreHeldMessageSurvives(t *testing.T) {
 	eachMode(t, func(t *testing.T, s *shop) {
 		h := heldTea()
-		if held, err := s.store.Hold(t.Context(), h); !held || err != nil {
+		if held, err := whole.Backend(s.store).Hold(t.Context(), h, storage.AnyVersion); !held || err != nil {
 			t.Fatal(held, err)
 		}
 		var id, source, kind, subject, topic, key, at, header, errs, state, reason string
@@ -80,7 +82,7 @@ func TestPgxStoreTakeDueBehindManySuccessors(t *testing.T) {
   FROM generate_series(1, 60000) g`)
 	for i := range 10 { // from the sixth call on, PostgreSQL may use a generic plan
 		before := s.rowsRead("held_messages")
-		hs, err := s.store.TakeDue(ctx, "shop", 10, time.Hour)
+		hs, err := whole.Backend(s.store).TakeDue(ctx, "shop", 10, time.Hour)
 		if err != nil || len(hs) != 2 {
 			t.Fatalf("call %d: %d messages, %v; want the first of each key", i, len(hs), err)
 		}
@@ -94,7 +96,7 @@ func TestPgxStoreTakeDueBehindManySuccessors(t *testing.T) {
 			s.exec("DELETE FROM yekbar.held_messages WHERE consumer_name = 'shop' AND message_id = '" + h.MessageID + "'")
 		}
 	}
-	if keys, err := s.store.HeldKeys(ctx, "shop"); err != nil || len(keys) != 2 {
+	if keys, err := whole.Backend(s.store).HeldKeys(ctx, "shop", storage.KeyFilter{}); err != nil || len(keys) != 2 {
 		t.Errorf("held keys %q, %v", keys, err)
 	}
 }

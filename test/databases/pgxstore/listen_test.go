@@ -7,7 +7,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -34,7 +35,7 @@ func TestThePoolAndTheListenerLogInThroughBeforeConnect(t *testing.T) {
 	// Listen calls its function as soon as it listens.
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	if err := store.OutboxQueue().(outbox.Listener).Listen(ctx, stop); ctx.Err() == nil {
+	if err := whole.Backend(store).OutboxQueue().(outboxtable.Listener).Listen(ctx, stop); ctx.Err() == nil {
 		t.Errorf("Listen has ended before it listened: %v", err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -33,18 +34,18 @@ func TestPgxStoreMigrate(t *testing.T) {
 			})
 		}
 		all.Wait()
-		if have, want, err := store.SchemaVersion(t.Context()); have != schema.Version || want != schema.Version || err != nil {
+		if have, want, err := whole.SQLOf(store).SchemaVersion(t.Context()); have != schema.Version || want != schema.Version || err != nil {
 			t.Errorf("version %d of %d, %v", have, want, err)
 		}
 		if err := store.Check(t.Context()); err != nil {
 			t.Error(err)
 		}
 		for range 2 {
-			if err := store.MigrateTo(t.Context(), 0); err != nil {
+			if err := whole.SQLOf(store).MigrateTo(t.Context(), 0); err != nil {
 				t.Error(err)
 			}
 		}
-		if have, _, err := store.SchemaVersion(t.Context()); have != 0 || err != nil {
+		if have, _, err := whole.SQLOf(store).SchemaVersion(t.Context()); have != 0 || err != nil {
 			t.Errorf("version %d, %v after MigrateTo(0)", have, err)
 		}
 		var left int
@@ -64,7 +65,7 @@ func TestPgxStoreMigrateNeverGoesBack(t *testing.T) {
 	}
 	s.exec("UPDATE yekbar.schema_version SET min_compatible = 100")
 	wantIs(t, s.store.Migrate(t.Context()), yekbar.ErrSchema)
-	wantIs(t, s.store.MigrateTo(t.Context(), 1), yekbar.ErrSchema)
+	wantIs(t, whole.SQLOf(s.store).MigrateTo(t.Context(), 1), yekbar.ErrSchema)
 	if s.number("SELECT version FROM yekbar.schema_version") != 100 {
 		t.Error("the version was lowered")
 	}
@@ -127,11 +128,9 @@ func TestMigrateWaitsForTheRelease(t *testing.T) {
 
 // An operatorStore has the methods without a handler that both stores for
 // PostgreSQL have.
-type operatorStore interface {
+type operatorStore struct {
 	storage.Migrator
-	yekbar.Checker
-	yekbar.RetentionStore
-	yekbar.OperatorStore
+	storage.Backend
 }
 
 // A service uses pgxstore, and the program yekbar uses sqlstore. Both can work
@@ -139,13 +138,13 @@ type operatorStore interface {
 func TestBothStoresAtOnce(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	stores := []operatorStore{s.store, sqlStoreOver(t, s.observer)}
+	stores := []any{s.store, sqlStoreOver(t, s.observer)}
 	each := func(do func(operatorStore) error) {
 		t.Helper()
 		var all sync.WaitGroup
 		for _, store := range stores {
 			all.Go(func() {
-				if err := do(store); err != nil {
+				if err := do(operatorStore{whole.SQLOf(store), whole.Backend(store)}); err != nil {
 					t.Errorf("%T: %v", store, err)
 				}
 			})
@@ -163,14 +162,14 @@ func TestBothStoresAtOnce(t *testing.T) {
 	for i := range dead {
 		h := heldTea()
 		h.MessageID, h.State = fmt.Sprintf("dead-%d", i), yekbar.StateDead
-		if held, err := s.store.Hold(t.Context(), h); !held || err != nil {
+		if held, err := whole.Backend(s.store).Hold(t.Context(), h, storage.AnyVersion); !held || err != nil {
 			t.Fatal(held, err)
 		}
 	}
 	var pruned, replayed atomic.Int64
 	each(func(store operatorStore) error {
 		for i := range dead {
-			if err := store.Replay(t.Context(), heldTea().Consumer, fmt.Sprintf("dead-%d", i), nil, by); err == nil {
+			if err := store.Replay(t.Context(), heldTea().Consumer, fmt.Sprintf("dead-%d", i), storage.AnyVersion, nil, by); err == nil {
 				replayed.Add(1)
 			} else if !errors.Is(err, yekbar.ErrNotHeld) {
 				return err

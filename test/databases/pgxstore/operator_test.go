@@ -4,7 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // Consumers must be quick, because people call it in the middle of an incident.
@@ -48,7 +49,7 @@ func TestPgxStorePruneWalksOn(t *testing.T) {
 		for more && calls < 100 {
 			var n int
 			var err error
-			if n, more, err = s.store.Prune(t.Context(), "shop", 50); err != nil {
+			if n, more, err = whole.Backend(s.store).Prune(t.Context(), "shop", 50); err != nil {
 				t.Fatal(err)
 			}
 			total, calls = total+n, calls+1
@@ -74,13 +75,13 @@ func TestPgxStorePruneIsAlone(t *testing.T) {
 	if _, err := tx.Exec(t.Context(), "SELECT FROM yekbar.consumers WHERE consumer_name = 'shop' FOR UPDATE SKIP LOCKED"); err != nil {
 		t.Fatal(err)
 	}
-	if n, more, err := s.store.Prune(t.Context(), "shop", 100); n != 0 || more || err != nil {
+	if n, more, err := whole.Backend(s.store).Prune(t.Context(), "shop", 100); n != 0 || more || err != nil {
 		t.Errorf("while another process prunes: %d, %v, %v; want 0, false", n, more, err)
 	}
 	if err := tx.Rollback(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if n, more, err := s.store.Prune(t.Context(), "shop", 100); n != 10 || more || err != nil {
+	if n, more, err := whole.Backend(s.store).Prune(t.Context(), "shop", 100); n != 10 || more || err != nil {
 		t.Errorf("afterwards: %d, %v, %v; want 10, false", n, more, err)
 	}
 }
@@ -91,14 +92,14 @@ func TestPgxStoreRenameIsResumed(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	ctx := t.Context()
-	if err := s.store.Register(ctx, yekbar.Registration{Consumer: "new", FormerNames: []string{"shop"}}); err != nil {
+	if err := whole.Backend(s.store).Register(ctx, storage.Registration{Consumer: "new", FormerNames: []string{"shop"}}); err != nil {
 		t.Fatal(err)
 	}
 	s.exec(`INSERT INTO yekbar.processed_messages (consumer_name, message_id, state) SELECT 'shop', md5(g::text), 'applied' FROM generate_series(1, 1200) g`)
 	s.exec(`INSERT INTO yekbar.results SELECT consumer_name, message_id, 'result' FROM yekbar.processed_messages`)
 	s.exec(`INSERT INTO yekbar.attempts (consumer_name, message_id, failed) VALUES ('shop', 'failing', 2), ('new', 'failing', 1)`)
 	s.exec(`INSERT INTO yekbar.positions (consumer_name, partition_name, position) VALUES ('shop', 'a', '1'), ('shop', 'b', '2'), ('new', 'b', '3')`)
-	if err := s.store.Register(ctx, yekbar.Registration{Consumer: "new"}); err != nil {
+	if err := whole.Backend(s.store).Register(ctx, storage.Registration{Consumer: "new"}); err != nil {
 		t.Fatal(err)
 	}
 	for _, table := range []string{"processed_messages", "results", "attempts", "positions"} {
@@ -112,7 +113,7 @@ func TestPgxStoreRenameIsResumed(t *testing.T) {
 	if n := s.number("SELECT failed FROM yekbar.attempts"); n != 1 {
 		t.Errorf("the new name has %d failures, want 1, which it had before", n)
 	}
-	if got, err := s.store.Positions(ctx, "new"); err != nil || got["a"] != "1" || got["b"] != "3" {
+	if got, err := whole.Backend(s.store).Positions(ctx, "new"); err != nil || got["a"] != "1" || got["b"] != "3" {
 		t.Errorf("positions %q, %v", got, err)
 	}
 }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -31,13 +33,13 @@ func must[T any](v T, err error) func(testing.TB) T {
 
 // post adds n messages to the outbox, and returns their rows. Each has a key of its own, and
 // an ID that an array of PostgreSQL must quote.
-func (s *shop) post(lanes []outbox.Lane, n int) []*outbox.Row {
+func (s *shop) post(lanes []outboxtable.Lane, n int) []*outboxtable.Row {
 	s.Helper()
 	ms := make([]*yekbar.Message, n)
 	for i := range ms {
 		ms[i] = &yekbar.Message{ID: fmt.Sprintf(`{"\%d', NULL}`, i), Topic: "orders", OrderingKey: fmt.Sprint(i)}
 	}
-	box, q := must(outbox.New(s.store, outbox.Config{}))(s), s.store.OutboxQueue()
+	box, q := must(outbox.New(s.store, outbox.Config{}))(s), whole.Backend(s.store).OutboxQueue()
 	if err := s.store.InTx(s.Context(), func(ctx context.Context, tx pgx.Tx) error { return box.Add(ctx, tx, ms...) }); err != nil {
 		s.Fatal(err)
 	}
@@ -49,22 +51,22 @@ func (s *shop) post(lanes []outbox.Lane, n int) []*outbox.Row {
 func TestPgxStoreRelayRoundTrips(t *testing.T) {
 	t.Parallel()
 	s, counter := countedShop(t)
-	ctx, q := t.Context(), s.store.OutboxQueue()
+	ctx, q := t.Context(), whole.Backend(s.store).OutboxQueue()
 	lanes := must(q.Lease(ctx, "relay", nil, time.Hour))(t).Lanes
 	failAndSend := func(n int) (trips []int64) {
 		rows := s.post(lanes, n)
-		settle := func(result outbox.Settled) int {
-			var all []outbox.Settled
+		settle := func(result outboxtable.Settled) int {
+			var all []outboxtable.Settled
 			for _, result.Row = range rows {
 				all = append(all, result)
 			}
 			return n - must(q.Settle(ctx, all, false))(t)
 		}
 		for i, step := range []func() (rows int){
-			func() int { return settle(outbox.Settled{Hold: true, Err: `"refused" \ {}`}) },
+			func() int { return settle(outboxtable.Settled{Hold: true, Err: `"refused" \ {}`}) },
 			func() int { return len(must(q.Wake(ctx, lanes))(t).Keys) },
 			func() int { return len(must(q.Read(ctx, rows))(t)) },
-			func() int { return settle(outbox.Settled{Sent: true}) },
+			func() int { return settle(outboxtable.Settled{Sent: true}) },
 			func() int {
 				must(q.Wake(ctx, lanes))(t)
 				return n - s.number("SELECT count(*) FROM yekbar.outbox_keys")
@@ -105,14 +107,14 @@ SELECT i % 64, (ARRAY['waiting', 'scheduled', 'sent'])[i % 3 + 1], now() + inter
 FROM generate_series(1, 15000) i;
 INSERT INTO yekbar.outbox_keys (key_hash, lane) SELECT int4send(-i), 0 FROM generate_series(1, 1000) i;
 ANALYZE`)
-	ctx, q := t.Context(), s.store.OutboxQueue()
+	ctx, q := t.Context(), whole.Backend(s.store).OutboxQueue()
 	lanes := must(q.Lease(ctx, "relay", nil, time.Hour))(t).Lanes
 	for name, call := range map[string]func() error{
 		"Wake":  func() error { _, err := q.Wake(ctx, lanes); return err },
 		"Clean": func() error { _, _, err := q.Clean(ctx, time.Hour, 1000); return err },
 		"Next":  func() error { _, err := q.Next(ctx, lanes, 0, 50); return err },
 		"NextComplete": func() error {
-			_, err := q.(outbox.BacklogQueue).NextComplete(ctx, lanes, 0, 15000, 50)
+			_, err := q.NextComplete(ctx, lanes, 0, 15000, 50)
 			return err
 		},
 	} {
@@ -139,7 +141,7 @@ func TestPgxStoreLeaseOnALostConnection(t *testing.T) {
 	s := openShop(t, url, p.URL(), nil)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	a, b := s.store.OutboxQueue(), pgxstore.New(s.observer, pgxstore.Config{}).OutboxQueue()
+	a, b := whole.Backend(s.store).OutboxQueue(), whole.Backend(pgxstore.New(s.observer, pgxstore.Config{})).OutboxQueue()
 	s.exec("INSERT INTO yekbar.outbox_relays VALUES ('b', now() + interval '1 hour')")
 	must(a.Lease(ctx, "a", nil, time.Hour))(t)
 
@@ -148,11 +150,11 @@ func TestPgxStoreLeaseOnALostConnection(t *testing.T) {
 	if err := silent.Wait(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if got := must(b.Lease(ctx, "b", nil, time.Hour))(t); len(got.Lanes) != outbox.Lanes/2 {
+	if got := must(b.Lease(ctx, "b", nil, time.Hour))(t); len(got.Lanes) != outboxtable.Lanes/2 {
 		t.Errorf("the other relay has %d lanes, want half", len(got.Lanes))
 	}
 	wantIs(t, <-lost, yekbar.ErrCommitUnknown)
-	if got := must(a.Lease(ctx, "a", nil, time.Hour))(t); len(got.Lanes) != outbox.Lanes/2 {
+	if got := must(a.Lease(ctx, "a", nil, time.Hour))(t); len(got.Lanes) != outboxtable.Lanes/2 {
 		t.Errorf("the first relay has %d lanes, want half", len(got.Lanes))
 	}
 }
@@ -164,7 +166,7 @@ func TestPgxStoreOwnStatementsOnABusyPool(t *testing.T) {
 	defer must(s.pool.Acquire(t.Context()))(t).Release()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
-	_, err := s.store.AddFailure(ctx, "shop", "m-1", "failed")
+	_, err := whole.Backend(s.store).AddFailure(ctx, "shop", "m-1", "failed")
 	if busy := (*yekbar.BusyError)(nil); !errors.As(err, &busy) || busy.Connections != 1 {
 		t.Errorf("error %v, want a BusyError", err)
 	}

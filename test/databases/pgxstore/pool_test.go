@@ -13,6 +13,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -121,7 +123,7 @@ func TestPgxStoreFailureKeepsTheConnection(t *testing.T) {
 			}); err == nil {
 				t.Error("queued: no error")
 			}
-			if _, err := s.store.AttemptStatements(t.Context(), shopClaim("m-1"), [][]yekbar.Statement{fail}); err == nil {
+			if _, err := whole.SQLOf(s.store).AttemptStatements(t.Context(), shopClaim("m-1"), [][]yekbar.Statement{fail}); err == nil {
 				t.Error("statements: no error")
 			}
 			for way, apply := range applyWays { // the first time new, then duplicates
@@ -151,7 +153,10 @@ func TestPgxStoreUnreachable(t *testing.T) {
 		"Attempt": func() error { _, err := store.Attempt(t.Context(), shopClaim("m-1"), takeOne); return err },
 		"Check":   func() error { return store.Check(t.Context()) },
 		"Migrate": func() error { return store.Migrate(t.Context()) },
-		"Hold":    func() error { _, err := store.Hold(t.Context(), heldTea()); return err },
+		"Hold": func() error {
+			_, err := whole.Backend(store).Hold(t.Context(), heldTea(), storage.AnyVersion)
+			return err
+		},
 	} {
 		err := run()
 		wantIs(t, err, yekbar.ErrUnavailable)
@@ -159,7 +164,8 @@ func TestPgxStoreUnreachable(t *testing.T) {
 			t.Errorf("%s shows the password: %v", name, err)
 		}
 	}
-	if err := pgxstore.New(nil, pgxstore.Config{Schema: strings.Repeat("x", 64), Isolation: "chaos"}).Validate(); err == nil ||
+	wrong := pgxstore.New(nil, pgxstore.Config{Schema: strings.Repeat("x", 64), Isolation: "chaos"})
+	if err := whole.Backend(wrong).Validate(); err == nil ||
 		!strings.Contains(err.Error(), "pool") || !strings.Contains(err.Error(), "Schema") || !strings.Contains(err.Error(), "Isolation") {
 		t.Errorf("Validate: %v", err)
 	}

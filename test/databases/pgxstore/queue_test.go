@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 )
 
@@ -146,7 +147,7 @@ func TestPgxStoreMinRows(t *testing.T) {
 				}
 				ss[n-1] = append(ss[n-1], yekbar.Statement{SQL: c.sql, Args: c.args, MinRows: c.min})
 				before := s.number("SELECT count(*) FROM yekbar.processed_messages")
-				_, err := s.store.AttemptStatements(t.Context(), claims, ss)
+				_, err := whole.SQLOf(s.store).AttemptStatements(t.Context(), claims, ss)
 				after := s.number("SELECT count(*) FROM yekbar.processed_messages")
 				if c.rows == -2 {
 					if err != nil || after != before+n {
@@ -169,7 +170,7 @@ func TestPgxStoreMinRows(t *testing.T) {
 				}
 			}
 		}
-		_, err := s.store.AttemptStatements(t.Context(), shopClaim("m-end"), [][]yekbar.Statement{{{SQL: "UPDATE stock SET units = 0"}, {SQL: "/* x */ COMMIT"}}})
+		_, err := whole.SQLOf(s.store).AttemptStatements(t.Context(), shopClaim("m-end"), [][]yekbar.Statement{{{SQL: "UPDATE stock SET units = 0"}, {SQL: "/* x */ COMMIT"}}})
 		wantIs(t, err, yekbar.ErrBoundary)
 		if got := s.number("SELECT count(*) FROM stock WHERE units = 0"); got != 0 {
 			t.Error("a message with COMMIT was refused, but its first statement had an effect")
@@ -186,7 +187,7 @@ func TestPgxStoreStatementTexts(t *testing.T) {
 			t.Helper()
 			for way, send := range map[string]func(claims []yekbar.Claim) error{
 				"one trip": func(claims []yekbar.Claim) error {
-					_, err := s.store.AttemptStatements(t.Context(), claims, [][]yekbar.Statement{{st}})
+					_, err := whole.SQLOf(s.store).AttemptStatements(t.Context(), claims, [][]yekbar.Statement{{st}})
 					return err
 				},
 				"queue": func(claims []yekbar.Claim) error {

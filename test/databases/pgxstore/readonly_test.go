@@ -10,7 +10,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -62,10 +63,10 @@ func TestPgxStoreOperatorLeavesAReadOnlyServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	positions := map[string]string{"0": "1"}
-	if err := s.store.SavePositions(t.Context(), "shop", positions); !errors.Is(err, yekbar.ErrUnavailable) {
+	if err := whole.Backend(s.store).SavePositions(t.Context(), "shop", positions); !errors.Is(err, yekbar.ErrUnavailable) {
 		t.Errorf("read-only: %v", err)
 	}
-	if err := s.store.SavePositions(t.Context(), "shop", positions); err != nil {
+	if err := whole.Backend(s.store).SavePositions(t.Context(), "shop", positions); err != nil {
 		t.Errorf("the next call: %v", err)
 	}
 }
@@ -75,26 +76,23 @@ func TestPgxStoreOperatorLeavesAReadOnlyServer(t *testing.T) {
 func TestPgxStoreOwnStatementsLeaveAReadOnlyServer(t *testing.T) {
 	t.Parallel()
 	s := openShop(t, servers.PostgreSQL(t), "", func(c *pgxpool.Config) { c.MaxConns = 1 })
-	positions, ok := yekbar.Find[yekbar.PositionStore](s.store)
-	if !ok {
-		t.Fatal("no PositionStore")
-	}
+	backend := whole.Backend(s.store)
 	for name, write := range map[string]func(ctx context.Context) error{
 		"TakeDue": func(ctx context.Context) error {
-			_, err := s.store.TakeDue(ctx, "shop", 1, time.Minute)
+			_, err := backend.TakeDue(ctx, "shop", 1, time.Minute)
 			return err
 		},
 		"Start": func(ctx context.Context) error {
-			_, err := s.store.Start(ctx, "shop", "m-1", time.Minute)
+			_, err := backend.Start(ctx, "shop", "m-1", time.Minute)
 			return err
 		},
-		"ClearAttempts": func(ctx context.Context) error { return s.store.ClearAttempts(ctx, "shop", "m-1") },
+		"ClearAttempts": func(ctx context.Context) error { return backend.ClearAttempts(ctx, "shop", "m-1") },
 		"Settle": func(ctx context.Context) error {
-			_, err := s.store.OutboxQueue().Settle(ctx, []outbox.Settled{{Row: &outbox.Row{}, Sent: true}}, false)
+			_, err := backend.OutboxQueue().Settle(ctx, []outboxtable.Settled{{Row: &outboxtable.Row{}, Sent: true}}, false)
 			return err
 		},
 		"SavePositions": func(ctx context.Context) error {
-			return positions.SavePositions(ctx, "shop", map[string]string{"orders": "1"})
+			return backend.SavePositions(ctx, "shop", map[string]string{"orders": "1"})
 		},
 	} {
 		if _, err := s.pool.Exec(t.Context(), "SET default_transaction_read_only = on"); err != nil {

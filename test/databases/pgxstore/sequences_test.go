@@ -1,6 +1,7 @@
 package pgxstore_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -34,7 +35,7 @@ GRANT USAGE ON SCHEMA yekbar TO clerk;
 GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA yekbar TO clerk`)
 
 	db := drivers.Named(t, "pq").Open(t, s.url+"&options=-c%20role%3Dclerk", true)
-	checkers := map[string]yekbar.Checker{
+	checkers := map[string]interface{ Check(context.Context) error }{
 		"pgxstore":             pgxstore.New(s.as("clerk"), pgxstore.Config{}),
 		"sqlstore with lib/pq": sqlstore.New(db, sqlstore.PostgreSQL, sqlstore.Config{}),
 	}

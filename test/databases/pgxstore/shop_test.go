@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -175,7 +176,7 @@ var applyWays = map[string]applyFunc{
 		})
 	},
 	"statements": func(ctx context.Context, s *shop, id string) ([]yekbar.Claimed, error) {
-		return s.store.AttemptStatements(ctx, shopClaim(id), takeOneStatement)
+		return whole.SQLOf(s.store).AttemptStatements(ctx, shopClaim(id), takeOneStatement)
 	},
 }
 

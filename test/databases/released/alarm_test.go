@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -33,7 +34,7 @@ func onEachVersion(t *testing.T, run func(f *firm, version int)) {
 func (f *firm) outdatedBackup(program string, version int) servers.Backup {
 	f.Helper()
 	f.leaveCallsWaiting(program)
-	must.Succeed(f, f.store.MigrateTo(f.Context(), version))
+	must.Succeed(f, whole.SQLOf(f.store).MigrateTo(f.Context(), version))
 	backup := servers.Dump(f.T, f.url)
 	must.Succeed(f, f.store.Migrate(f.Context()))
 	p := f.launch(program).works()

@@ -10,6 +10,8 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -36,6 +38,6 @@ func TestOnlyTheGuardNeedsItsTable(t *testing.T) {
 			cancel()
 			must.Succeed(s, s.store.Migrate(t.Context()))
 		}
-		must.Succeed(s, user.store.Register(t.Context(), yekbar.Registration{Consumer: "new", FormerNames: []string{"old"}}))
+		must.Succeed(s, whole.Backend(user.store).Register(t.Context(), storage.Registration{Consumer: "new", FormerNames: []string{"old"}}))
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -181,7 +182,7 @@ func TestAMoveByDumpIsHarmless(t *testing.T) {
 // restore replaces the database, and connects again.
 func (s *site) restore(backup servers.Backup) {
 	s.Helper()
-	ofStore, _, _ := s.store.Database()
+	ofStore, _, _ := whole.SQLOf(s.store).Database()
 	must.Succeed(s, errors.Join(s.db.Close(), ofStore.Close()))
 	backup.Restore(s.T, s.url)
 	s.db, s.store = s.driver.Open(s.T, s.dsn, true), s.newStore()
@@ -193,7 +194,7 @@ func TestANewConsumerIsHarmless(t *testing.T) {
 	onEachDatabase(t, func(t *testing.T, d drivers.Driver) {
 		f := newFirm(t, d, schema.Version)
 		first, before := f.launch(current).works(), f.config
-		must.Succeed(t, f.store.ChangeSettings(t.Context(), before.Consumer[0], func(s *settings.Settings, _ time.Time) {
+		must.Succeed(t, whole.Backend(f.store).ChangeSettings(t.Context(), before.Consumer[0], func(s *settings.Settings, _ time.Time) {
 			s.Program = "example.com/billing"
 		}))
 		mails := httptest.NewServer(&provider{calls: map[string]int{}})

@@ -19,6 +19,10 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -117,7 +121,7 @@ func (p *place) make(t testing.TB) {
 	}
 	fillQueue(t, db, p.dialect)
 	// This relay was killed: its leases are still there.
-	if _, err := store.OutboxQueue().Lease(t.Context(), "killed", nil, time.Second); err != nil {
+	if _, err := whole.Backend(store).OutboxQueue().Lease(t.Context(), "killed", nil, time.Second); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -159,7 +163,7 @@ func held(consumer, id, key string, state yekbar.State, reason string) *yekbar.H
 func conflicting(consumer string) *yekbar.HeldMessage {
 	h := held(consumer, "applied", "", yekbar.StateDead, yekbar.ReasonConflict)
 	h.Message.Payload, h.Raw = []byte("another"), []byte("another")
-	h.MessageID, h.Fingerprint = yekbar.HeldID([]byte("ORDERS 7")), nil
+	h.MessageID, h.Fingerprint = messageids.Held([]byte("ORDERS 7")), nil
 	return h
 }
 
@@ -182,15 +186,14 @@ func fill[Tx any](t testing.TB, s yekbar.Store[Tx], consumer string) {
 	}
 
 	apply(consumer+"-former", "renamed")
-	registry := need[yekbar.RegistryStore](t, s)
-	must.Succeed(t, registry.Register(ctx, yekbar.Registration{Consumer: consumer, Subscription: "nats ORDERS/" + consumer, FormerNames: []string{consumer + "-former"}}))
+	backend := whole.Backend(s)
+	must.Succeed(t, backend.Register(ctx, storage.Registration{Consumer: consumer, Subscription: "nats ORDERS/" + consumer, FormerNames: []string{consumer + "-former"}}))
 	apply(consumer, "applied")
 	apply(consumer, "forgotten")
 
-	holding, operator := need[yekbar.HoldingStore](t, s), need[yekbar.OperatorStore](t, s)
 	hold := func(h *yekbar.HeldMessage) {
 		t.Helper()
-		if ok, err := holding.Hold(ctx, h); err != nil || !ok {
+		if ok, err := backend.Hold(ctx, h, storage.AnyVersion); err != nil || !ok {
 			t.Fatalf("Hold of message %q returned %v and error %v, want true and none", h.MessageID, ok, err)
 		}
 	}
@@ -207,51 +210,40 @@ func fill[Tx any](t testing.TB, s yekbar.Store[Tx], consumer string) {
 			h = conflicting(consumer)
 		case yekbar.ReasonIdentity, yekbar.ReasonUndecodable:
 			h.Raw = []byte(reason + "\x00")
-			h.MessageID, h.Fingerprint = yekbar.HeldID([]byte("ORDERS "+reason)), nil
+			h.MessageID, h.Fingerprint = messageids.Held([]byte("ORDERS "+reason)), nil
 		}
 		hold(h)
 	}
 	hold(held(consumer, "replayed", "", yekbar.StateDead, yekbar.ReasonPermanent))
-	must.Succeed(t, operator.Replay(ctx, consumer, identity("replayed"), []byte("mended"), someone))
+	must.Succeed(t, backend.Replay(ctx, consumer, identity("replayed"), storage.AnyVersion, []byte("mended"), someone))
 	hold(held(consumer, "discarded", "", yekbar.StateDead, yekbar.ReasonPermanent))
-	must.Succeed(t, operator.Discard(ctx, consumer, identity("discarded"), someone))
-	must.Succeed(t, operator.MakeDue(ctx, consumer, identity("parked"), someone))
-	must.Succeed(t, operator.Forget(ctx, consumer, identity("forgotten"), someone))
-	must.Succeed(t, operator.SetPaused(ctx, consumer+"-paused", true, someone))
-	must.Succeed(t, operator.Record(ctx, yekbar.AuditEntry{By: someone, Action: "rewind", Consumer: consumer, Detail: []byte("7\x00")}))
+	must.Succeed(t, backend.Discard(ctx, consumer, identity("discarded"), storage.AnyVersion, someone))
+	must.Succeed(t, backend.MakeDue(ctx, consumer, identity("parked"), storage.AnyVersion, someone))
+	must.Succeed(t, backend.Forget(ctx, consumer, identity("forgotten"), someone))
+	must.Succeed(t, backend.SetPaused(ctx, consumer+"-paused", true, someone))
+	must.Succeed(t, backend.Record(ctx, yekbar.AuditEntry{By: someone, Action: "rewind", Consumer: consumer, Detail: []byte("7\x00")}))
 
-	attempts := need[yekbar.AttemptStore](t, s)
 	for _, text := range []string{"it's full", "still\nfull"} {
-		_, err := attempts.AddFailure(ctx, consumer, identity("failing"), text)
+		_, err := backend.AddFailure(ctx, consumer, identity("failing"), text)
 		must.Succeed(t, err)
 	}
-	_, err := attempts.Start(ctx, consumer, identity("crashed"), time.Microsecond)
+	_, err := backend.Start(ctx, consumer, identity("crashed"), time.Microsecond)
 	must.Succeed(t, err)
-	_, err = attempts.Start(ctx, consumer, identity("running"), decades)
+	_, err = backend.Start(ctx, consumer, identity("running"), decades)
 	must.Succeed(t, err)
 
-	must.Succeed(t, need[yekbar.PositionStore](t, s).SavePositions(ctx, consumer, map[string]string{"ORDERS/0": "41", "ORDERS/1": "42"}))
+	must.Succeed(t, backend.SavePositions(ctx, consumer, map[string]string{"ORDERS/0": "41", "ORDERS/1": "42"}))
 	apply(consumer+"-pruned", "old")
-	window := need[yekbar.RetentionStore](t, s)
-	claim, err := operator.Claim(ctx, consumer+"-pruned", identity("old"))
+	claim, err := backend.Claim(ctx, consumer+"-pruned", identity("old"))
 	must.Succeed(t, err)
 	// With a retention of 0 the watermark moves towards the present, twice as fast
 	// as the clock.
 	await.True(t, 30*time.Second, "a watermark behind the claim", func() bool {
-		w, err := window.Watermark(ctx, consumer+"-pruned", 0)
+		w, err := backend.Watermark(ctx, consumer+"-pruned", 0)
 		must.Succeed(t, err)
 		return w.Watermark.After(claim.At)
 	})
 	fillOutbox(t, s, consumer)
-}
-
-func need[T any](t testing.TB, s any) T {
-	t.Helper()
-	found, ok := yekbar.Find[T](s)
-	if !ok {
-		t.Fatalf("%T does not implement %T", s, *new(T))
-	}
-	return found
 }
 
 // sent has the messages of the filled outbox that a relay publishes at once, by key
@@ -277,7 +269,7 @@ func fillOutbox[Tx any](t testing.TB, s yekbar.Store[Tx], consumer string) {
 		}
 		return m
 	}
-	err = need[yekbar.TxStore[Tx]](t, s).InTx(ctx, func(ctx context.Context, tx Tx) error {
+	err = s.InTx(ctx, func(ctx context.Context, tx Tx) error {
 		return errors.Join(
 			box.Add(ctx, tx, letter("kept", ""), letter("held-1", "h"), letter("held-2", "h"), letter("dead-1", "d"), letter("dead-2", "d"), letter("given-up", "")),
 			box.Add(ctx, tx, letter("first", "k"), letter("second", "k"), letter("single", "")),
@@ -289,7 +281,7 @@ func fillOutbox[Tx any](t testing.TB, s yekbar.Store[Tx], consumer string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	queue := need[outbox.Backend](t, s).OutboxQueue()
+	queue := whole.Backend(s).OutboxQueue()
 	leases, err := queue.Lease(ctx, "relay of "+consumer, nil, time.Minute)
 	if err != nil {
 		t.Fatal(err)
@@ -302,7 +294,7 @@ func fillOutbox[Tx any](t testing.TB, s yekbar.Store[Tx], consumer string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	settled := map[string]outbox.Settled{
+	settled := map[string]outboxtable.Settled{
 		"kept":     {Sent: true},
 		"held-1":   {Hold: true, Next: time.Millisecond, Err: "refused"},
 		"dead-1":   {Hold: true, Dead: true, Err: "too large"},
@@ -312,7 +304,7 @@ func fillOutbox[Tx any](t testing.TB, s yekbar.Store[Tx], consumer string) {
 		id, ok := strings.CutPrefix(row.Message.ID, consumer+" ")
 		if outcome, known := settled[id]; ok && known {
 			outcome.Row = row
-			if lost, err := queue.Settle(ctx, []outbox.Settled{outcome}, true); err != nil || lost > 0 {
+			if lost, err := queue.Settle(ctx, []outboxtable.Settled{outcome}, true); err != nil || lost > 0 {
 				t.Fatalf("Settle of message %q returned %d lost rows and error %v, want 0 and none", id, lost, err)
 			}
 			delete(settled, id)

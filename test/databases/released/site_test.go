@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/operator/dbadmin"
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -36,7 +37,7 @@ func newSite(t *testing.T, d drivers.Driver, version int) *site {
 	t.Helper()
 	s := siteAt(t, d, "")
 	s.exec(shop.Table) // first: a user called yekbar would later create it in Yekbar's schema
-	must.Succeed(s, s.store.MigrateTo(t.Context(), version))
+	must.Succeed(s, whole.SQLOf(s.store).MigrateTo(t.Context(), version))
 	return s
 }
 
@@ -334,7 +335,7 @@ func (s *site) finding(check string) doctor.Finding {
 // wantMigrated checks the version, the columns and the indexes.
 func (s *site) wantMigrated() {
 	s.Helper()
-	if have, want, err := s.store.SchemaVersion(s.Context()); have != want || err != nil {
+	if have, want, err := whole.SQLOf(s.store).SchemaVersion(s.Context()); have != want || err != nil {
 		s.Fatalf("the tables have version %d, want %d: %v", have, want, err)
 	}
 	must.Succeed(s, s.store.Check(s.Context()))

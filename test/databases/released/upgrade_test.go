@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/operator/dbadmin"
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -239,7 +239,7 @@ func TestMigrationGivesUp(t *testing.T) {
 	t.Parallel()
 	drivers.These(t, onServers, func(t *testing.T, d drivers.Driver) {
 		s := newSite(t, d, 4)
-		db, _, _ := s.store.Database()
+		db, _, _ := whole.SQLOf(s.store).Database()
 		setting := func() (value string) {
 			text := map[schema.Dialect]string{schema.PostgreSQL: "SHOW lock_timeout", schema.MariaDB: "SELECT @@lock_wait_timeout"}[s.dialect]
 			must.Succeed(s, db.QueryRowContext(t.Context(), text).Scan(&value))
@@ -286,7 +286,7 @@ func TestOlderTablesAreRefused(t *testing.T) {
 	t.Parallel()
 	for version := 1; version < schema.Version; version++ {
 		s := newSite(t, drivers.Named(t, "modernc"), version)
-		admin, _ := dbadmin.Of(abilities.Of(s.store).SQL)
+		admin, _ := dbadmin.Of(whole.SQLOf(s.store))
 		consumer := must.Get(yekbar.NewConsumer("shop", s.store, yekbar.Ignore, yekbar.Config{}))
 		_, processErr := consumer.Process(t.Context(), &yekbar.Message{ID: "m"})
 		if !errors.Is(processErr, yekbar.ErrNotMigrated) || yekbar.CountsAsAttempt(processErr) {
@@ -296,7 +296,7 @@ func TestOlderTablesAreRefused(t *testing.T) {
 		for who, said := range map[string]any{
 			"a consumer": processErr,
 			"the shop":   s.startShop("", s.driver.SQL).wait(),
-			"a command":  admin.CheckTables(t.Context(), s.store),
+			"a command":  admin.CheckTables(t.Context(), whole.SQLOf(s.store)),
 			"doctor":     s.finding("schema").Mend,
 		} {
 			if !strings.Contains(fmt.Sprint(said), "run yekbar migrate") {

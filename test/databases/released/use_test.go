@@ -15,8 +15,9 @@ import (
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/internal/records/recovery"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -88,7 +89,7 @@ func equal[T comparable](t testing.TB, what string, got, want []T) {
 
 // use migrates a filled database and then uses all its data.
 func use[Tx any](t *testing.T, s yekbar.Store[Tx], consumers []string) {
-	m := need[storage.Migrator](t, s)
+	m := whole.SQLOf(s)
 	filled, _, err := m.SchemaVersion(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -99,15 +100,15 @@ func use[Tx any](t *testing.T, s yekbar.Store[Tx], consumers []string) {
 	if have, want, err := m.SchemaVersion(t.Context()); err != nil || have < want {
 		t.Fatalf("after Migrate, SchemaVersion returned %d of %d and error %v", have, want, err)
 	}
-	if err := need[yekbar.Checker](t, s).Check(t.Context()); err != nil {
+	if err := whole.Backend(s).Check(t.Context()); err != nil {
 		t.Fatalf("Check returned error %v, want none", err)
 	}
 
 	// The database was loaded from a dump. From version 13 on, that pauses its relays.
-	must.Succeed(t, need[recovery.CopyStore](t, s).AcceptCopy(t.Context()))
+	must.Succeed(t, whole.Backend(s).AcceptCopy(t.Context()))
 
 	for _, consumer := range consumers {
-		u := &user[Tx]{T: t, store: s, name: consumer, operator: need[yekbar.OperatorStore](t, s)}
+		u := &user[Tx]{T: t, store: s, name: consumer, backend: whole.Backend(s)}
 		u.lists()
 		u.claims()
 		u.parked()
@@ -128,10 +129,10 @@ func use[Tx any](t *testing.T, s yekbar.Store[Tx], consumers []string) {
 // A user uses the data of one consumer.
 type user[Tx any] struct {
 	*testing.T
-	store    yekbar.Store[Tx]
-	name     string
-	operator yekbar.OperatorStore
-	handled  []string
+	store   yekbar.Store[Tx]
+	name    string
+	backend storage.Backend
+	handled []string
 }
 
 func (u *user[Tx]) consumer() *yekbar.Consumer[Tx] {
@@ -148,7 +149,7 @@ func (u *user[Tx]) consumer() *yekbar.Consumer[Tx] {
 func (u *user[Tx]) held(f yekbar.HeldFilter) (all []*yekbar.HeldMessage) {
 	u.Helper()
 	f.Consumer = u.name
-	for h, err := range u.operator.Held(u.Context(), f) {
+	for h, err := range u.backend.Held(u.Context(), f) {
 		must.Succeed(u, err)
 		all = append(all, h)
 	}
@@ -176,7 +177,7 @@ func (u *user[Tx]) lists() {
 	equal(u, "parked", parked, []string{"parked", "parked-later", "key-1", "key-2", "replayed"})
 	equal(u, "dead", dead, reasons)
 
-	all, err := u.operator.Consumers(u.Context())
+	all, err := u.backend.Consumers(u.Context())
 	must.Succeed(u, err)
 	status := map[string]yekbar.ConsumerStatus{}
 	for _, s := range all {
@@ -188,18 +189,18 @@ func (u *user[Tx]) lists() {
 	if s := status[u.name+"-paused"]; !s.Paused || s.PausedBy != someone || s.PausedAt.IsZero() {
 		u.Errorf("the status of the paused consumer is wrong: %+v", s)
 	}
-	counted, err := need[storage.HeldCounter](u, u.store).CountHeld(u.Context(), u.name)
+	counted, err := u.backend.CountHeld(u.Context(), u.name)
 	if err != nil || counted.Parked != 5 || counted.Dead != int64(len(reasons)) {
 		u.Errorf("CountHeld returned %+v and error %v, want the numbers of the status", counted, err)
 	}
-	if by, paused, err := u.operator.Paused(u.Context(), u.name+"-paused"); err != nil || !paused || by != someone {
+	if by, paused, err := u.backend.Paused(u.Context(), u.name+"-paused"); err != nil || !paused || by != someone {
 		u.Errorf("Paused returned %v, by %v, and error %v; want a paused consumer", paused, by, err)
 	}
-	if at, err := u.operator.LastApplied(u.Context(), u.name); err != nil || at.IsZero() {
+	if at, err := u.backend.LastApplied(u.Context(), u.name); err != nil || at.IsZero() {
 		u.Errorf("LastApplied returned %v and error %v, want a time", at, err)
 	}
 	var actions []string
-	for e, err := range u.operator.Audit(u.Context(), yekbar.AuditFilter{Consumer: u.name}) {
+	for e, err := range u.backend.Audit(u.Context(), yekbar.AuditFilter{Consumer: u.name}) {
 		must.Succeed(u, err)
 		if e.Action != audit.Correct { // the stored releases wrote no such entry before a replay
 			actions = append(actions, e.Action)
@@ -209,7 +210,7 @@ func (u *user[Tx]) lists() {
 		}
 	}
 	equal(u, "the audit log, newest first", actions, []string{"rewind", "forget", "due", "discard", "replay"})
-	positions, err := need[yekbar.PositionStore](u, u.store).Positions(u.Context(), u.name)
+	positions, err := u.backend.Positions(u.Context(), u.name)
 	if err != nil || !maps.Equal(positions, map[string]string{"ORDERS/0": "41", "ORDERS/1": "42"}) {
 		u.Errorf("Positions returned the wrong positions %v, or error %v", positions, err)
 	}
@@ -233,7 +234,7 @@ func (u *user[Tx]) claims() {
 	if _, err := c.Process(u.Context(), other); !errors.As(err, &conflict) {
 		u.Errorf("a message with the ID of an applied one and another payload returned error %v, want a conflict", err)
 	}
-	if _, err := u.operator.Claim(u.Context(), u.name, identity("forgotten")); !errors.Is(err, yekbar.ErrNoClaim) {
+	if _, err := u.backend.Claim(u.Context(), u.name, identity("forgotten")); !errors.Is(err, yekbar.ErrNoClaim) {
 		u.Errorf("Claim of a forgotten message returned error %v, want ErrNoClaim", err)
 	}
 	if len(u.handled) > 0 {
@@ -252,7 +253,7 @@ func (u *user[Tx]) take() (ids []string) {
 	u.Helper()
 	c := u.consumer()
 	for {
-		hs, err := need[yekbar.HoldingStore](u, u.store).TakeDue(u.Context(), u.name, 100, time.Minute)
+		hs, err := u.backend.TakeDue(u.Context(), u.name, 100, time.Minute)
 		must.Succeed(u, err)
 		if len(hs) == 0 {
 			return ids
@@ -269,8 +270,7 @@ func (u *user[Tx]) take() (ids []string) {
 
 // parked applies parked messages when they are due. Those of a key must come in order.
 func (u *user[Tx]) parked() {
-	holding := need[yekbar.HoldingStore](u, u.store)
-	keys, err := holding.HeldKeys(u.Context(), u.name)
+	keys, err := u.backend.HeldKeys(u.Context(), u.name, storage.KeyFilter{})
 	must.Succeed(u, err)
 	equal(u, "keys that wait", keys, []string{"k"})
 	c := u.consumer()
@@ -291,9 +291,9 @@ func (u *user[Tx]) parked() {
 // dead replays one dead message and discards another. The others stay dead, and a
 // conflict stays a conflict.
 func (u *user[Tx]) dead() {
-	must.Succeed(u, u.operator.Replay(u.Context(), u.name, identity(yekbar.ReasonPermanent), nil, someone))
+	must.Succeed(u, u.backend.Replay(u.Context(), u.name, identity(yekbar.ReasonPermanent), storage.AnyVersion, nil, someone))
 	equal(u, "taken after a replay", u.take(), []string{yekbar.ReasonPermanent})
-	must.Succeed(u, u.operator.Discard(u.Context(), u.name, identity(yekbar.ReasonCrash), someone))
+	must.Succeed(u, u.backend.Discard(u.Context(), u.name, identity(yekbar.ReasonCrash), storage.AnyVersion, someone))
 	var left []string
 	for _, h := range u.held(yekbar.HeldFilter{State: yekbar.StateDead}) {
 		left = append(left, h.Reason)
@@ -302,7 +302,7 @@ func (u *user[Tx]) dead() {
 		}
 	}
 	equal(u, "left", left, slices.DeleteFunc(slices.Clone(reasons), func(r string) bool { return r == yekbar.ReasonPermanent || r == yekbar.ReasonCrash }))
-	if ok, err := need[yekbar.HoldingStore](u, u.store).Hold(u.Context(), conflicting(u.name)); err != nil || !ok {
+	if ok, err := u.backend.Hold(u.Context(), conflicting(u.name), storage.AnyVersion); err != nil || !ok {
 		u.Errorf("Hold of the copy with a conflict, delivered again, returned %v and error %v, want true and none", ok, err)
 	}
 	if n := len(u.held(yekbar.HeldFilter{Reason: yekbar.ReasonConflict})); n != 1 {
@@ -311,24 +311,22 @@ func (u *user[Tx]) dead() {
 }
 
 func (u *user[Tx]) attempts() {
-	s := need[yekbar.AttemptStore](u, u.store)
-	if a, err := s.AddFailure(u.Context(), u.name, identity("failing"), "third"); err != nil || a.Failed != 3 || !slices.Equal(a.Errors, []string{"it's full", "still\nfull", "third"}) {
+	if a, err := u.backend.AddFailure(u.Context(), u.name, identity("failing"), "third"); err != nil || a.Failed != 3 || !slices.Equal(a.Errors, []string{"it's full", "still\nfull", "third"}) {
 		u.Errorf("after a third failure AddFailure returned %+v and error %v, want 3 failures", a, err)
 	}
-	if a, err := s.Start(u.Context(), u.name, identity("running"), time.Minute); err != nil || !a.Running {
+	if a, err := u.backend.Start(u.Context(), u.name, identity("running"), time.Minute); err != nil || !a.Running {
 		u.Errorf("Start, while another start runs, returned %+v and error %v, want Running", a, err)
 	}
-	if a, err := s.Start(u.Context(), u.name, identity("crashed"), time.Minute); err != nil || a.Crashed != 1 {
+	if a, err := u.backend.Start(u.Context(), u.name, identity("crashed"), time.Minute); err != nil || a.Crashed != 1 {
 		u.Errorf("Start after a crash returned %+v and error %v, want a counted crash", a, err)
 	}
-	must.Succeed(u, s.ClearStart(u.Context(), u.name, identity("crashed")))
-	must.Succeed(u, s.ClearAttempts(u.Context(), u.name, identity("failing")))
+	must.Succeed(u, u.backend.ClearStart(u.Context(), u.name, identity("crashed")))
+	must.Succeed(u, u.backend.ClearAttempts(u.Context(), u.name, identity("failing")))
 }
 
 func (u *user[Tx]) registry() {
-	s := need[yekbar.RegistryStore](u, u.store)
 	register := func(name, subscription string) error {
-		return s.Register(u.Context(), yekbar.Registration{Consumer: name, Subscription: subscription})
+		return u.backend.Register(u.Context(), storage.Registration{Consumer: name, Subscription: subscription})
 	}
 	must.Succeed(u, register(u.name, "nats ORDERS/"+u.name))
 	if other := (*yekbar.SubscriptionError)(nil); !errors.As(register(u.name, "nats INVOICES/x"), &other) {
@@ -337,21 +335,21 @@ func (u *user[Tx]) registry() {
 	if renamed := (*yekbar.RenamedError)(nil); !errors.As(register(u.name+"-former", ""), &renamed) || renamed.Now != u.name {
 		u.Error("Register accepted a former name, want a *RenamedError")
 	}
-	must.Succeed(u, s.ConfirmSubscription(u.Context(), u.name, "nats INVOICES/x", someone))
+	must.Succeed(u, u.backend.ConfirmSubscription(u.Context(), u.name, "nats INVOICES/x", someone))
 	must.Succeed(u, register(u.name, "nats INVOICES/x"))
-	must.Succeed(u, u.operator.SetPaused(u.Context(), u.name+"-paused", false, someone))
-	must.Succeed(u, need[yekbar.PositionStore](u, u.store).SavePositions(u.Context(), u.name, map[string]string{"ORDERS/0": "43"}))
+	must.Succeed(u, u.backend.SetPaused(u.Context(), u.name+"-paused", false, someone))
+	must.Succeed(u, u.backend.SavePositions(u.Context(), u.name, map[string]string{"ORDERS/0": "43"}))
 }
 
 func (u *user[Tx]) retention() {
-	s, name := need[yekbar.RetentionStore](u, u.store), u.name+"-pruned"
-	w, err := s.Watermark(u.Context(), name, yekbar.KeepForever)
+	name := u.name + "-pruned"
+	w, err := u.backend.Watermark(u.Context(), name, yekbar.KeepForever)
 	if err != nil || w.Watermark.IsZero() {
 		u.Errorf("Watermark returned %+v and error %v, want the stored watermark", w, err)
 	}
-	claim, err := u.operator.Claim(u.Context(), name, identity("old"))
+	claim, err := u.backend.Claim(u.Context(), name, identity("old"))
 	must.Succeed(u, err)
-	n, more, err := s.Prune(u.Context(), name, 100)
+	n, more, err := u.backend.Prune(u.Context(), name, 100)
 	if err != nil || more {
 		u.Errorf("Prune returned more %v and error %v, want false and none", more, err)
 	}
@@ -392,16 +390,11 @@ func (p *publisher) count() (n int) {
 
 // publish lets a relay publish the outbox of all consumers.
 func publish[Tx any](t *testing.T, s yekbar.Store[Tx], consumers []string) {
-	backend := need[outbox.Backend](t, s)
-	queue := backend.OutboxQueue()
-	operator, ok := queue.(outbox.OperatorQueue)
-	if !ok {
-		t.Fatalf("%T does not implement outbox.OperatorQueue", queue)
-	}
+	queue := whole.Backend(s).OutboxQueue()
 	var dead []int64 // positions of dead messages, to be retried
 	list := func(consumer string) (all []string) {
 		t.Helper()
-		for row, err := range operator.Rows(t.Context(), outbox.Filter{Topic: consumer}) {
+		for row, err := range queue.Rows(t.Context(), outboxtable.Filter{Topic: consumer}) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -415,7 +408,7 @@ func publish[Tx any](t *testing.T, s yekbar.Store[Tx], consumers []string) {
 	p := &publisher{got: map[string][]string{}}
 	relay := func(want int) {
 		t.Helper()
-		r, err := outbox.NewRelay(backend, p, outbox.RelayConfig{Keep: decades, PollMax: 50 * time.Millisecond})
+		r, err := outbox.NewRelay(s, p, outbox.RelayConfig{Keep: decades, PollMax: 50 * time.Millisecond})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -449,7 +442,7 @@ func publish[Tx any](t *testing.T, s yekbar.Store[Tx], consumers []string) {
 		n += len(retried)
 	}
 	for _, position := range dead {
-		if err := operator.Retry(t.Context(), position, someone); err != nil {
+		if err := queue.Retry(t.Context(), position, storage.AnyVersion, someone); err != nil {
 			t.Errorf("Retry of a dead message returned error %v, want none", err)
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
 var minute = time.Date(2026, 12, 1, 9, 30, 0, 0, time.UTC)
@@ -38,14 +38,14 @@ func fillVersion6[Tx any](t testing.TB, s yekbar.Store[Tx], consumer string) {
 	t.Helper()
 	ctx, letters := t.Context(), consumer+"-letters"
 	move(t, s, consumer, "7", yekbar.Applied)
-	if _, begun, err := need[storage.EffectStore](t, s).BeginCall(ctx, letters, "letter-7", 0); err != nil || !begun {
+	if _, begun, err := whole.Backend(s).BeginCall(ctx, letters, "letter-7", storage.AnyVersion, 0); err != nil || !begun {
 		t.Fatalf("BeginCall returned %v and error %v", begun, err)
 	}
-	if _, taken, err := need[storage.RateStore](t, s).TakeTurn(ctx, letters, time.Hour, 0); err != nil || !taken {
+	if _, taken, err := whole.Backend(s).TakeTurn(ctx, letters, time.Hour, 0); err != nil || !taken {
 		t.Fatalf("TakeTurn returned %v and error %v", taken, err)
 	}
 	row := storage.WorkerMinute{Width: time.Minute, Minute: minute, Consumer: consumer, Worker: "w", StartedAt: minute, StateAt: minute, SeenAt: minute, Applied: 12}
-	if err := need[storage.MinuteStore](t, s).SaveMinutes(ctx, []storage.WorkerMinute{row}); err != nil {
+	if err := whole.Backend(s).SaveMinutes(ctx, []storage.WorkerMinute{row}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -56,15 +56,14 @@ func (u *user[Tx]) version6() {
 	move(u, u.store, u.name, "6", yekbar.Outdated)
 	move(u, u.store, u.name, "7", yekbar.Duplicate)
 	move(u, u.store, u.name, "8", yekbar.Applied)
-	effects := need[storage.EffectStore](u, u.store)
-	if calls, begun, err := effects.BeginCall(ctx, letters, "letter-7", 0); err != nil || begun || calls.Unclear() != 1 {
+	if calls, begun, err := u.backend.BeginCall(ctx, letters, "letter-7", storage.AnyVersion, 0); err != nil || begun || calls.Unclear() != 1 {
 		u.Errorf("BeginCall after an unclear call returned %+v, begun %v, and error %v; want no second call", calls, begun, err)
 	}
-	must.Succeed(u, effects.SetAnswer(ctx, letters, "letter-7", []byte("sent")))
-	if rate, err := need[storage.RateStore](u, u.store).ReadRate(ctx, letters); err != nil || rate.Interval != time.Hour || rate.LastTurn.IsZero() {
+	must.Succeed(u, u.backend.SetAnswer(ctx, letters, "letter-7", []byte("sent")))
+	if rate, err := u.backend.ReadRate(ctx, letters); err != nil || rate.Interval != time.Hour || rate.LastTurn.IsZero() {
 		u.Errorf("ReadRate returned %+v and error %v, want the last turn", rate, err)
 	}
-	rows, err := need[storage.MinuteStore](u, u.store).Minutes(ctx, time.Minute, minute)
+	rows, err := u.backend.Minutes(ctx, time.Minute, minute)
 	must.Succeed(u, err)
 	var applied []int64
 	for _, row := range rows {
@@ -73,7 +72,7 @@ func (u *user[Tx]) version6() {
 		}
 	}
 	equal(u, "applied in each minute", applied, []int64{12})
-	links, err := need[interface{ Trail() trail.Reader }](u, u.store).Trail().Consequences(ctx, []string{u.name + "-moved-7"}, 10)
+	links, err := u.backend.Trail().Consequences(ctx, []string{u.name + "-moved-7"}, 10)
 	if err != nil || len(links) != 1 || links[0].Name != letters {
 		u.Errorf("the message has the consequences %+v, error %v; want its letter", links, err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/storage"
 )
@@ -36,8 +37,8 @@ const storedSetup = `{"scope":"topic"}`
 func fillVersion9[Tx any](t testing.TB, s yekbar.Store[Tx], consumer string) {
 	t.Helper()
 	name := consumer + "-configured"
-	must.Succeed(t, need[yekbar.RegistryStore](t, s).Register(t.Context(), yekbar.Registration{Consumer: name}))
-	must.Succeed(t, need[settings.Store](t, s).ChangeSettings(t.Context(), name, func(s *settings.Settings, _ time.Time) {
+	must.Succeed(t, whole.Backend(s).Register(t.Context(), storage.Registration{Consumer: name}))
+	must.Succeed(t, whole.Backend(s).ChangeSettings(t.Context(), name, func(s *settings.Settings, _ time.Time) {
 		*s = storedSettings
 	}))
 
@@ -45,19 +46,19 @@ func fillVersion9[Tx any](t testing.TB, s yekbar.Store[Tx], consumer string) {
 		Width: time.Minute, Minute: minute, Consumer: name, Worker: "w", StartedAt: minute, StateAt: minute, SeenAt: minute,
 		Warnings: storedWarnings, Setup: storedSetup,
 	}
-	must.Succeed(t, need[storage.MinuteStore](t, s).SaveMinutes(t.Context(), []storage.WorkerMinute{row}))
+	must.Succeed(t, whole.Backend(s).SaveMinutes(t.Context(), []storage.WorkerMinute{row}))
 }
 
 // version9 reads the rows of fillVersion9.
 func (u *user[Tx]) version9() {
 	name := u.name + "-configured"
-	all, _, err := need[settings.Store](u, u.store).ReadSettings(u.Context())
+	all, _, err := u.backend.ReadSettings(u.Context())
 	must.Succeed(u, err)
 	if !reflect.DeepEqual(all[name], storedSettings) {
 		u.Errorf("the consumer has the settings %+v, want %+v", all[name], storedSettings)
 	}
 
-	rows, err := need[storage.MinuteStore](u, u.store).Minutes(u.Context(), time.Minute, minute)
+	rows, err := u.backend.Minutes(u.Context(), time.Minute, minute)
 	must.Succeed(u, err)
 	rows = slices.DeleteFunc(rows, func(row storage.WorkerMinute) bool { return row.Consumer != name })
 	if len(rows) != 1 || !slices.Equal(rows[0].Warnings, storedWarnings) || rows[0].Setup != storedSetup {

@@ -19,6 +19,8 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/httpkey"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -93,8 +95,6 @@ func (s site[Tx]) checkHandlers() {
 // A careless wrapper passes on its own context instead of the store's.
 type careless[Tx any] struct{ yekbar.Store[Tx] }
 
-func (c careless[Tx]) Unwrap() any { return c.Store }
-
 func (c careless[Tx]) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(context.Context, Tx, []int) error) ([]yekbar.Claimed, error) {
 	return c.Store.Attempt(ctx, claims, func(_ context.Context, tx Tx, fresh []int) error { return fn(ctx, tx, fresh) })
 }
@@ -117,7 +117,7 @@ func (s site[Tx]) checkParked() {
 	c, m := s.consumer(s.bookFlaky), yekbar.Message{ID: "a"}
 	claim := must.Get(c.Identify(&m))
 	h := &yekbar.HeldMessage{Consumer: c.Name(), MessageID: claim.MessageID, Fingerprint: claim.Fingerprint, State: yekbar.StateParked, Message: m}
-	must.Get(s.store.(yekbar.HoldingStore).Hold(s.Context(), h))
+	must.Get(whole.Backend(s.store).Hold(s.Context(), h, storage.AnyVersion))
 	s.is(errorOf(c.ProcessHeld(s.Context(), h)), errFirst)
 	s.is(errorOf(c.ProcessHeld(s.Context(), h)), nil)
 	s.booked(1, "a")
@@ -142,7 +142,7 @@ func (s site[Tx]) checkRequest() {
 }
 
 func (s site[Tx]) inTx(ctx context.Context, fn func(context.Context, Tx) error) error {
-	return s.store.(yekbar.TxStore[Tx]).InTx(ctx, fn)
+	return s.store.InTx(ctx, fn)
 }
 
 func (s site[Tx]) checkEffect() {
@@ -315,7 +315,7 @@ func (s site[Tx]) checkLateGoroutines() {
 }
 
 func (s site[Tx]) checkNested() {
-	if !s.store.Features().LockWait {
+	if storage.HasOneWriter(whole.Backend(s.store)) {
 		return // on SQLite a handler can't begin a second transaction
 	}
 	inner := s.consumer(s.book)

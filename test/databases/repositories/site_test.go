@@ -17,7 +17,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -77,7 +77,7 @@ type site[Tx any] struct {
 
 func newSite[Tx any](t testing.TB, store yekbar.Store[Tx], guarded bool, from func(context.Context) querier) site[Tx] {
 	s := site[Tx]{t, store, from, guarded, new(sync.Map)}
-	s.is(store.(storage.Migrator).Migrate(t.Context()), nil)
+	s.is(whole.SQLOf(store).Migrate(t.Context()), nil)
 	s.is(from(t.Context()).exec(t.Context(), "CREATE TABLE bookings (name varchar(200))"), nil)
 	return s
 }

@@ -24,9 +24,9 @@ import (
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
 	"github.com/yekbar-go/yekbar/broker/sqsbroker"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/oddpassword"
 	"github.com/yekbar-go/yekbar/service"
-	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/webhook"
@@ -92,7 +92,7 @@ func connectNATS(_ context.Context, url string) error {
 }
 
 func runService(ctx context.Context, url string) error {
-	app := service.New(memstore.New(), service.Config{})
+	app := service.New(memtest.New(), service.Config{})
 	service.OpenSource(ctx, app, natsbroker.OpenSource, url)
 	service.OpenPublisher(ctx, app, natsbroker.OpenPublisher, url)
 	return app.Run(ctx)

@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/operator/recovering"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func apply[R any](p *operate.Plan[R], err error) R {
@@ -45,7 +46,7 @@ func TestAPauseRefusesClaims(t *testing.T) {
 		apply(s.PlanPauseAll(s.ctx, false))
 		s.wantClaim(ofNewConsumer, fresh)
 
-		must.Succeed(s, recovery.Recover.Write(s.ctx, s.store, recovery.State{Stage: recovery.Begun}, ada))
+		must.Succeed(s, recovery.Recover.Write(s.ctx, whole.Backend(s.store), recovery.State{Stage: recovery.Begun}, ada))
 		s.wantClaim(order, paused)
 		s.wantPart(apply(recovering.PlanBegin(s.ctx, s.Operator, recovering.Options{})).ToDo, "inventory is not rewound, because it claims from SQL")
 		s.wantClaim(order, duplicate)
@@ -59,7 +60,7 @@ func TestMessagesThatGoHoldsStayWithGo(t *testing.T) {
 	prove(t, func(s *site) {
 		for state, reason := range map[yekbar.State]string{yekbar.StateParked: yekbar.ReasonDelayed, yekbar.StateDead: yekbar.ReasonPermanent} {
 			id := string(state)
-			must.Get(s.store.Hold(s.ctx, &yekbar.HeldMessage{Consumer: name, MessageID: id, State: state, Reason: reason}))
+			must.Get(whole.Backend(s.store).Hold(s.ctx, &yekbar.HeldMessage{Consumer: name, MessageID: id, State: state, Reason: reason}, storage.AnyVersion))
 			s.wantClaim("'inventory', '"+id+"', 'x'", duplicate)
 			s.want("the state", must.Get(s.store.Claim(s.ctx, name, id)).State, state)
 		}
@@ -79,12 +80,12 @@ func TestOtherSettingsAreRefused(t *testing.T) {
 			"imported": {settings.Settings{Import: settings.Import{WithoutSource: true}}, fresh, unfit},
 			"scoped":   {settings.Settings{}, unfit, fresh},
 		} {
-			must.Succeed(s, settings.Change(s.ctx, abilities.Of(s.store).Settings, name, func(to *settings.Settings, _ time.Time) { *to = c.Settings }))
+			must.Succeed(s, whole.Backend(s.store).ChangeSettings(s.ctx, name, func(to *settings.Settings, _ time.Time) { *to = c.Settings }))
 			s.wantClaim("'"+name+"', 'a', 'x', scope => 'orders'", c.with)
 			s.wantClaim("'"+name+"', 'a', 'x'", c.without)
 		}
-		stored, _, err := settings.Read(s.ctx, abilities.Of(s.store).Settings)
-		must.Succeed(s, err, s.store.Register(s.ctx, yekbar.Registration{Consumer: "charge", Subscription: recovery.Effects}))
+		stored, _, err := settings.Read(s.ctx, whole.Backend(s.store))
+		must.Succeed(s, err, whole.Backend(s.store).Register(s.ctx, storage.Registration{Consumer: "charge", Subscription: recovery.Effects}))
 		s.want("the note of the import", stored["imported"].Import.WithoutSource, true)
 		s.wantClaim("'charge', 'a', 'x'", unfit)
 
@@ -131,7 +132,7 @@ func TestPruneAndDoctorNeedNoWorker(t *testing.T) {
 func TestVersion8KeepsTheClaims(t *testing.T) {
 	prove(t, func(s *site) {
 		s.wantClaim(order, fresh)
-		must.Succeed(s, s.store.MigrateTo(s.ctx, 8))
+		must.Succeed(s, whole.SQLOf(s.store).MigrateTo(s.ctx, 8))
 		s.want("functions", s.ask(s.pool, "count(*) FROM pg_proc WHERE proname LIKE 'claim%'"), "0")
 		must.Succeed(s, s.store.Migrate(s.ctx))
 		s.want("alarms", s.findings(doctor.Warning)+s.findings(doctor.Problem), "")

@@ -4,14 +4,15 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // rename reports whether the claims have moved.
 func (s *site) rename(from, to string) bool {
-	err := s.store.Register(s.ctx, yekbar.Registration{Consumer: to, FormerNames: []string{from}})
+	err := whole.Backend(s.store).Register(s.ctx, storage.Registration{Consumer: to, FormerNames: []string{from}})
 	if !errors.Is(err, settings.ErrMoveWaits) {
 		must.Succeed(s, err)
 	}

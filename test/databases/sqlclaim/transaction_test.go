@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -75,7 +76,7 @@ func TestACopyInFlightIsNoDuplicate(t *testing.T) {
 func TestFewRightsAndAnySearchPathSuffice(t *testing.T) {
 	prove(t, func(s *site) {
 		s.exec("ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC")
-		must.Succeed(s, s.store.MigrateTo(s.ctx, 8), s.store.Migrate(s.ctx))
+		must.Succeed(s, whole.SQLOf(s.store).MigrateTo(s.ctx, 8), s.store.Migrate(s.ctx))
 		role := servers.UniqueName("shop")
 		s.exec("CREATE ROLE " + role + "; GRANT USAGE ON SCHEMA @ TO " + role)
 		defer s.exec("DROP OWNED BY " + role + "; DROP ROLE " + role)

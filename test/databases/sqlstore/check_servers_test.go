@@ -11,6 +11,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -93,7 +94,7 @@ func TestImitatedServersAreRefusedByName(t *testing.T) {
 		"OceanBase is not supported":   {"5.7.25-OceanBase_CE-v4.3.5.6", "OceanBase_CE 4.3.5.6"},
 	} {
 		s, db := imitate(t, url, "VERSION()", "'"+answers[0]+"'", "@@version_comment", "'"+answers[1]+"'")
-		for what, err := range map[string]error{"Check": s.Check(t.Context()), "Migrate": s.Migrate(t.Context()), "MigrateTo": s.MigrateTo(t.Context(), 2)} {
+		for what, err := range map[string]error{"Check": s.Check(t.Context()), "Migrate": s.Migrate(t.Context()), "MigrateTo": whole.SQLOf(s).MigrateTo(t.Context(), 2)} {
 			if !errors.Is(err, yekbar.ErrEnvironment) || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s returned %v, want ErrEnvironment with %q", what, err, want)
 			}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
@@ -47,7 +48,8 @@ func TestEachLostConnectionIsAnOutage(t *testing.T) {
 				}
 				cutEverywhere(t, p, calls, func() (fullStore[*sql.Tx], func()) {
 					db = d.Open(t, test.dsn, guarded)
-					return sqlstore.New(db, d.Dialect, sqlstore.Config{AllowUnguarded: "the test compares both kinds of pool"}), func() { _ = db.Close() }
+					store := sqlstore.New(db, d.Dialect, sqlstore.Config{AllowUnguarded: "the test compares both kinds of pool"})
+					return fullStoreOf(store), func() { _ = db.Close() }
 				})
 			})
 		}
@@ -60,7 +62,7 @@ func TestEachLostConnectionIsAnOutage(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			return pgxstore.New(pool, pgxstore.Config{}), pool.Close
+			return fullStoreOf(pgxstore.New(pool, pgxstore.Config{})), pool.Close
 		})
 	})
 }
@@ -69,7 +71,7 @@ func TestMigrateGoesOnAfterACutStatement(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, d drivers.Driver) {
 		test, p := behindProxy(t, d, sqlFixture{})
-		s := test.Store.(storage.Migrator)
+		s := whole.SQLOf(test.Store)
 		if err := s.MigrateTo(test.ctx, 3); err != nil {
 			t.Fatal(err)
 		}
@@ -110,18 +112,14 @@ func cutEverywhere[Tx any](t *testing.T, p *proxy.Proxy, calls map[string]storeC
 	}
 }
 
-type fullStore[Tx any] interface {
-	yekbar.Store[Tx]
-	yekbar.AttemptStore
-	yekbar.Checker
-	storage.EffectStore
-	yekbar.HoldingStore
+// A fullStore has all methods that a store with a database has.
+type fullStore[Tx any] struct {
+	whole.Store[Tx]
 	storage.Migrator
-	yekbar.OperatorStore
-	yekbar.PositionStore
-	yekbar.RegistryStore
-	yekbar.RetentionStore
-	outbox.Backend
+}
+
+func fullStoreOf[Tx any](s yekbar.Store[Tx]) fullStore[Tx] {
+	return fullStore[Tx]{whole.Of(s), whole.SQLOf(s)}
 }
 
 // A storeCall gets a name for a consumer or relay that no other call has used.
@@ -136,7 +134,7 @@ func storeCalls[Tx any]() map[string]storeCall[Tx] {
 		"Check":     func(ctx context.Context, s fullStore[Tx], _ string) error { return s.Check(ctx) },
 		"Consumers": func(ctx context.Context, s fullStore[Tx], _ string) error { return errorOf(s.Consumers(ctx)) },
 		"Register": func(ctx context.Context, s fullStore[Tx], name string) error {
-			return s.Register(ctx, yekbar.Registration{Consumer: name, Subscription: name})
+			return s.Register(ctx, storage.Registration{Consumer: name, Subscription: name})
 		},
 		"positions": func(ctx context.Context, s fullStore[Tx], name string) error {
 			return errors.Join(errorOf(s.Positions(ctx, name)), s.SavePositions(ctx, name, map[string]string{"0": "1"}))
@@ -156,12 +154,12 @@ func storeCalls[Tx any]() map[string]storeCall[Tx] {
 			return errors.Join(errorOf(s.Start(ctx, name, "m", time.Minute)), errorOf(s.AddFailure(ctx, name, "m", "failed")), s.ClearAttempts(ctx, name, "m"))
 		},
 		"park and call": func(ctx context.Context, s fullStore[Tx], name string) error {
-			_, err := s.Hold(ctx, &yekbar.HeldMessage{Consumer: name, MessageID: "m", State: yekbar.StateParked, Reason: yekbar.ReasonAttempts})
+			_, err := s.Hold(ctx, &yekbar.HeldMessage{Consumer: name, MessageID: "m", State: yekbar.StateParked, Reason: yekbar.ReasonAttempts}, storage.AnyVersion)
 			if err != nil {
 				return err
 			}
-			_, _, err = s.BeginCall(ctx, name, "m", 0)
-			return errors.Join(err, errorOf(s.HeldKeys(ctx, name)), errorOf(s.TakeDue(ctx, name, 1, time.Minute)))
+			_, _, err = s.BeginCall(ctx, name, "m", storage.AnyVersion, 0)
+			return errors.Join(err, errorOf(s.HeldKeys(ctx, name, storage.KeyFilter{})), errorOf(s.TakeDue(ctx, name, 1, time.Minute)))
 		},
 		"claim and send": func(ctx context.Context, s fullStore[Tx], name string) error {
 			out, err := outbox.New(s, outbox.Config{})

@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/operator/dbadmin"
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -25,8 +25,7 @@ func TestAStoreIsEnoughForTheOperatorsTools(t *testing.T) {
 	drivers.Each(t, func(t *testing.T, d drivers.Driver) {
 		s := newSQLTest(t, d, sqlFixture{config: sqlstore.Config{Schema: "Inbox {now}", Prefix: "inbox_"}})
 		s.settle("a")
-		registry, _ := yekbar.Find[yekbar.RegistryStore](s.Store) // sqlstore has it
-		if err := registry.Register(s.ctx, yekbar.Registration{Consumer: "test", FormerNames: []string{"old"}}); err != nil {
+		if err := whole.Backend(s.Store).Register(s.ctx, storage.Registration{Consumer: "test", FormerNames: []string{"old"}}); err != nil {
 			t.Fatal(err)
 		}
 		stores := []any{s.Store}
@@ -53,12 +52,11 @@ func TestAStoreIsEnoughForTheOperatorsTools(t *testing.T) {
 // askDatabase wants the database of store to have the one claim of the ID "a", and the
 // former name "old".
 func askDatabase(s *sqlTest, store any) {
-	db, ok := dbadmin.Of(abilities.Of(store).SQL)
+	db, ok := dbadmin.Of(whole.SQLOf(store))
 	if !ok {
 		s.Fatalf("%T has no database", store)
 	}
-	claims, _ := yekbar.Find[yekbar.OperatorStore](store) // both stores have it
-	claim, err := claims.Claim(s.ctx, "test", "a")
+	claim, err := whole.Backend(store).Claim(s.ctx, "test", "a")
 	if err != nil {
 		s.Fatal(err)
 	}

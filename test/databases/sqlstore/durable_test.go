@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
@@ -134,7 +135,7 @@ func checkCommits[Tx any](w commitWatch, store yekbar.Store[Tx], ownTx func(func
 	w.want("a StatementHandler", err)
 
 	for _, state := range []yekbar.State{yekbar.StateParked, yekbar.StateDead} {
-		_, err = store.(yekbar.HoldingStore).Hold(ctx, &yekbar.HeldMessage{Consumer: "inventory", MessageID: string(state), State: state, Reason: yekbar.ReasonPermanent})
+		_, err = whole.Backend(store).Hold(ctx, &yekbar.HeldMessage{Consumer: "inventory", MessageID: string(state), State: state, Reason: yekbar.ReasonPermanent}, storage.AnyVersion)
 		w.want("a message that is "+string(state), err)
 	}
 
@@ -148,10 +149,10 @@ func checkCommits[Tx any](w commitWatch, store yekbar.Store[Tx], ownTx func(func
 
 	w.want("a planned effect", ownTx(func(tx Tx) error {
 		planned := &yekbar.HeldMessage{Consumer: "charge", MessageID: "7", State: yekbar.StateParked, Reason: yekbar.ReasonPlanned}
-		_, err := must.Get(store.Bind(tx)).(storage.EffectSession).PlanEffect(ctx, planned, time.Second)
+		_, err := must.Get(store.Bind(tx)).(storage.Session).PlanEffect(ctx, planned, time.Second)
 		return err
 	}))
-	_, _, err = store.(storage.EffectStore).BeginCall(ctx, "charge", "7", 0)
+	_, _, err = whole.Backend(store).BeginCall(ctx, "charge", "7", storage.AnyVersion, 0)
 	w.want("the record of a call", err)
 }
 

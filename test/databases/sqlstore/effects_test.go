@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -32,7 +33,7 @@ func plan(t testing.TB, s *sqlstore.Store, ids ...string) {
 			return err
 		}
 		for _, id := range ids {
-			got, err := session.(storage.EffectSession).PlanEffect(ctx, &yekbar.HeldMessage{
+			got, err := session.(storage.Session).PlanEffect(ctx, &yekbar.HeldMessage{
 				Consumer: "c", MessageID: id, State: yekbar.StateParked, Reason: yekbar.ReasonPlanned, Message: yekbar.Message{ID: id},
 			}, time.Second)
 			if err != nil || !got.Fresh {
@@ -55,14 +56,14 @@ func applyEffect(ctx context.Context, s *sqlstore.Store, id string, before func(
 		if err != nil {
 			return err
 		}
-		err = session.(storage.EffectSession).EndEffect(ctx, "c", id)
+		err = session.(storage.Session).EndEffect(ctx, "c", id)
 		before()
 		return err
 	})
 	return err
 }
 
-type beginCallFunc func(ctx context.Context, consumer, messageID string, repeat time.Duration) (storage.EffectCalls, bool, error)
+type beginCallFunc func(ctx context.Context, consumer, messageID string, version yekbar.Version, repeat time.Duration) (storage.EffectCalls, bool, error)
 
 // raceCalls lets several processes begin the call of each effect at the same time,
 // and returns the effects with more than one call, and those with none.
@@ -78,7 +79,7 @@ func raceCalls(t testing.TB, ids []string, processes []beginCallFunc) (repeated,
 			wg.Go(func() {
 				<-start
 				for {
-					_, begun, err := begin(t.Context(), "c", id, 0)
+					_, begun, err := begin(t.Context(), "c", id, storage.AnyVersion, 0)
 					switch {
 					case begun:
 						calls.Add(1)
@@ -128,7 +129,7 @@ func TestSQLStoreOneProcessCalls(t *testing.T) {
 
 		var processes []beginCallFunc
 		for _, s := range stores {
-			processes = append(processes, s.BeginCall, s.BeginCall)
+			processes = append(processes, whole.Backend(s).BeginCall, whole.Backend(s).BeginCall)
 		}
 		if repeated, missing := raceCalls(t, ids("m", 25), processes); repeated+missing != 0 {
 			t.Errorf("%d effects were called more than once, and %d never", repeated, missing)
@@ -138,15 +139,15 @@ func TestSQLStoreOneProcessCalls(t *testing.T) {
 		looked.Add(len(stores))
 		processes = nil
 		for _, s := range stores {
-			processes = append(processes, func(ctx context.Context, consumer, messageID string, _ time.Duration) (c storage.EffectCalls, begun bool, err error) {
-				found, err := s.FindCalls(ctx, consumer, []string{messageID})
+			processes = append(processes, func(ctx context.Context, consumer, messageID string, version yekbar.Version, _ time.Duration) (c storage.EffectCalls, begun bool, err error) {
+				found, err := whole.Backend(s).FindCalls(ctx, consumer, []string{messageID})
 				looked.Done()
 				looked.Wait()
 				if err != nil || len(found) > 0 {
 					return c, false, err
 				}
 				for !begun && (err == nil || errors.Is(err, yekbar.ErrUnavailable)) {
-					c, begun, err = s.BeginCall(ctx, consumer, messageID, forever)
+					c, begun, err = whole.Backend(s).BeginCall(ctx, consumer, messageID, version, forever)
 				}
 				return c, begun, err
 			})
@@ -169,7 +170,7 @@ func TestSQLStoreNoCallAfterApplied(t *testing.T) {
 		}
 		second := sqlstore.New(d.Open(t, dsn, true), d.Dialect, sqlstore.Config{})
 		plan(t, first, "m")
-		if _, begun, err := first.BeginCall(t.Context(), "c", "m", 0); !begun || err != nil {
+		if _, begun, err := whole.Backend(first).BeginCall(t.Context(), "c", "m", storage.AnyVersion, 0); !begun || err != nil {
 			t.Fatalf("the first call: %v, %v", begun, err)
 		}
 		type result struct {
@@ -179,7 +180,7 @@ func TestSQLStoreNoCallAfterApplied(t *testing.T) {
 		late := make(chan result, 1)
 		err := applyEffect(t.Context(), first, "m", func() {
 			go func() {
-				_, begun, err := second.BeginCall(t.Context(), "c", "m", forever)
+				_, begun, err := whole.Backend(second).BeginCall(t.Context(), "c", "m", storage.AnyVersion, forever)
 				late <- result{begun, err}
 			}()
 			blocked := drivers.Blocked(d.Dialect, d.Open(t, dsn, false))
@@ -196,7 +197,7 @@ func TestSQLStoreNoCallAfterApplied(t *testing.T) {
 		if got := <-late; got.begun || !errors.Is(got.err, yekbar.ErrNotHeld) {
 			t.Errorf("the late call: begun is %v, error %v; want ErrNotHeld", got.begun, got.err)
 		}
-		if found, err := first.FindCalls(t.Context(), "c", []string{"m"}); err != nil || len(found) != 0 {
+		if found, err := whole.Backend(first).FindCalls(t.Context(), "c", []string{"m"}); err != nil || len(found) != 0 {
 			t.Errorf("the applied effect still has the calls %+v, %v", found, err)
 		}
 	})
@@ -208,18 +209,18 @@ func TestSQLStoreRenameKeepsCalls(t *testing.T) {
 	t.Parallel()
 	drivers.Each(t, func(t *testing.T, d drivers.Driver) {
 		o := newOperatorTest(t, d)
-		plan(t, o.Store, "m-1", "m-2")
+		plan(t, o.store, "m-1", "m-2")
 		for _, id := range []string{"m-1", "m-2"} {
-			if _, begun, err := o.BeginCall(o.Context(), "c", id, 0); !begun || err != nil {
+			if _, begun, err := o.BeginCall(o.Context(), "c", id, storage.AnyVersion, 0); !begun || err != nil {
 				t.Fatalf("%s: %v, %v", id, begun, err)
 			}
 		}
 		o.exec("INSERT INTO " + o.table(schema.EffectCalls) + " (consumer_name, message_id) VALUES ('new', 'm-2')")
-		if err := o.Register(o.Context(), yekbar.Registration{Consumer: "new", FormerNames: []string{"c"}}); err != nil {
+		if err := o.Register(o.Context(), storage.Registration{Consumer: "new", FormerNames: []string{"c"}}); err != nil {
 			t.Fatal(err)
 		}
 		for _, id := range []string{"m-1", "m-2"} {
-			if c, begun, err := o.BeginCall(o.Context(), "new", id, 0); begun || err != nil || c.Calls != 1 {
+			if c, begun, err := o.BeginCall(o.Context(), "new", id, storage.AnyVersion, 0); begun || err != nil || c.Calls != 1 {
 				t.Errorf("%s under the new name: %+v, begun is %v, error %v; want the one call", id, c, begun, err)
 			}
 		}
@@ -237,10 +238,10 @@ func TestSQLStoreEffectsAfterMigration(t *testing.T) {
 		o := newOperatorTest(t, d)
 		o.park("m-1")
 		o.park("m-2")
-		if err := o.MigrateTo(o.Context(), 3); err != nil {
+		if err := whole.SQLOf(o.store).MigrateTo(o.Context(), 3); err != nil {
 			t.Fatal(err)
 		}
-		if err := o.Migrate(o.Context()); err != nil {
+		if err := o.store.Migrate(o.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if err := o.Check(o.Context()); err != nil {
@@ -249,7 +250,7 @@ func TestSQLStoreEffectsAfterMigration(t *testing.T) {
 		if n, err := o.AssumeCalled(o.Context(), "c", someone); n != 2 || err != nil {
 			t.Errorf("AssumeCalled: %d, %v; want 2", n, err)
 		}
-		if c, begun, err := o.BeginCall(o.Context(), "c", "m-1", 0); begun || err != nil || c.Unclear() != 1 {
+		if c, begun, err := o.BeginCall(o.Context(), "c", "m-1", storage.AnyVersion, 0); begun || err != nil || c.Unclear() != 1 {
 			t.Errorf("BeginCall: %+v, begun is %v, error %v", c, begun, err)
 		}
 	})

@@ -17,8 +17,10 @@ import (
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -38,8 +40,8 @@ func idleDriver(t *testing.T, setup string) drivers.Driver {
 
 // An idleClient is either of the two stores, with a pool of one connection.
 type idleClient struct {
-	yekbar.HoldingStore
-	common *sqlstore.Store
+	storage.Backend
+	whole.SQL
 	// runAfter is like run, but the handler first idles for a time.
 	runAfter func(ctx context.Context, idle time.Duration, text string, claims ...yekbar.Claim) error
 }
@@ -63,8 +65,7 @@ func openIdleClient(t *testing.T, setup, url string) idleClient {
 }
 
 func idleClientOf[Tx, R any](s yekbar.Store[Tx], exec func(Tx, context.Context, string, ...any) (R, error)) idleClient {
-	common, _ := yekbar.Find[*sqlstore.Store](s)
-	return idleClient{s.(yekbar.HoldingStore), common, func(ctx context.Context, idle time.Duration, text string, claims ...yekbar.Claim) error {
+	return idleClient{whole.Backend(s), whole.SQLOf(s), func(ctx context.Context, idle time.Duration, text string, claims ...yekbar.Claim) error {
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()
 		handle := func(ctx context.Context, tx Tx) error {
@@ -73,7 +74,7 @@ func idleClientOf[Tx, R any](s yekbar.Store[Tx], exec func(Tx, context.Context, 
 			return err
 		}
 		if claims == nil {
-			return s.(yekbar.TxStore[Tx]).InTx(ctx, handle)
+			return s.InTx(ctx, handle)
 		}
 		_, err := s.Attempt(ctx, claims, func(ctx context.Context, tx Tx, _ []int) error { return handle(ctx, tx) })
 		return err
@@ -88,18 +89,18 @@ func noError(t *testing.T, err error) {
 }
 
 func (c idleClient) watermark(ctx context.Context) error {
-	_, err := c.common.Watermark(ctx, "test", time.Hour)
+	_, err := c.Watermark(ctx, "test", time.Hour)
 	return err
 }
 
 func (c idleClient) park(ctx context.Context, id string) error {
-	_, err := c.Hold(ctx, &yekbar.HeldMessage{Consumer: "test", MessageID: id, State: yekbar.StateParked, Reason: "retry"})
+	_, err := c.Hold(ctx, &yekbar.HeldMessage{Consumer: "test", MessageID: id, State: yekbar.StateParked, Reason: "retry"}, storage.AnyVersion)
 	return err
 }
 
 // publish sends more messages than fit into one statement.
 func (c idleClient) publish(t *testing.T) error {
-	db, dialect, _ := c.common.Database()
+	db, dialect, _ := c.Database()
 	b, err := sqlbroker.New(db, dialect, sqlbroker.Config{})
 	noError(t, err)
 	p, err := sqlbroker.NewPublisher(b, sqlbroker.PublisherConfig{})
@@ -118,7 +119,7 @@ func TestEveryTransactionHasAnIdleLimit(t *testing.T) {
 		t.Run(setup, func(t *testing.T) {
 			t.Parallel()
 			c := openIdleClient(t, setup, idleDriver(t, setup).URL(t))
-			noError(t, c.common.Migrate(t.Context()))
+			noError(t, c.Migrate(t.Context()))
 			checkIdleLimits(t, c, !strings.Contains(setup, "PgBouncer"))
 		})
 	}
@@ -126,7 +127,7 @@ func TestEveryTransactionHasAnIdleLimit(t *testing.T) {
 
 func checkIdleLimits(t *testing.T, c idleClient, hasSession bool) {
 	ctx := t.Context()
-	db, dialect, names := c.common.Database()
+	db, dialect, names := c.Database()
 	exec := func(text string) {
 		_, err := db.ExecContext(ctx, sqltext.Statement(dialect, names, text))
 		noError(t, err)
@@ -174,7 +175,7 @@ func checkIdleLimits(t *testing.T, c idleClient, hasSession bool) {
 		want("InTx", 15, 25, c.run(ctx, note))
 		if own == unset {
 			want("the queue table", 20, 20, c.publish(t))
-			want("a migration", 20, 20, errors.Join(c.common.MigrateTo(ctx, schema.Version-1), c.common.Migrate(ctx)))
+			want("a migration", 20, 20, errors.Join(c.MigrateTo(ctx, schema.Version-1), c.Migrate(ctx)))
 		}
 	}
 }
@@ -185,8 +186,8 @@ func TestOnlyADeadlineLimitsStatements(t *testing.T) {
 	allAtOnce(t, []string{"pgxstore", "pgx", "pgx unguarded", "mysql", "mysql unguarded", "MySQL"}, func(t *testing.T, setup string) {
 		ctx := t.Context()
 		c := openIdleClient(t, setup, idleDriver(t, setup).URL(t))
-		noError(t, c.common.Migrate(ctx))
-		db, dialect, names := c.common.Database()
+		noError(t, c.Migrate(ctx))
+		db, dialect, names := c.Database()
 		exec := func(text string) { must.Get(db.ExecContext(ctx, sqltext.Statement(dialect, names, text))) }
 
 		limit, set := "@@innodb_lock_wait_timeout", "SET innodb_lock_wait_timeout = %d"
@@ -240,11 +241,13 @@ func TestLocksDoNotOutliveASilentClient(t *testing.T) {
 		for name, work := range map[string]func(idleClient, context.Context) error{
 			"watermark": idleClient.watermark,
 			"handler":   func(c idleClient, ctx context.Context) error { return c.run(ctx, "SELECT 1", sqlClaim("a")...) },
-			"migration": func(c idleClient, ctx context.Context) error { return c.common.MigrateTo(ctx, schema.Version) },
+			"migration": func(c idleClient, ctx context.Context) error {
+				return c.MigrateTo(ctx, schema.Version)
+			},
 		} {
 			url := idleDriver(t, setup).URL(t)
 			p, other := proxy.Start(t, url), openIdleClient(t, setup, url)
-			noError(t, other.common.Migrate(t.Context()))
+			noError(t, other.Migrate(t.Context()))
 			silent := openIdleClient(t, setup, p.URL())
 			t.Cleanup(p.CutAll)
 			fault := p.Arm(proxy.Fault{Do: proxy.SilentBefore, On: func(m proxy.Message) bool {
@@ -274,7 +277,7 @@ func TestAnOwnTransactionThatIdledIsAnOutage(t *testing.T) {
 	t.Parallel()
 	for _, setup := range []string{"pgxstore", "pgx"} {
 		url := servers.PostgreSQL(t)
-		direct := openIdleClient(t, setup, url).common
+		direct := openIdleClient(t, setup, url)
 		noError(t, direct.Migrate(t.Context()))
 
 		// Triggers shorten the limit, so that the test needn't wait for it.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/records/initialrows"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -54,7 +55,7 @@ func TestSQLStoreMigrateGoesOn(t *testing.T) {
 				if err := fault.Wait(t.Context()); err != nil {
 					t.Fatal(err)
 				}
-				if have, want, err := s.SchemaVersion(t.Context()); have != want || err != nil {
+				if have, want, err := whole.SQLOf(s).SchemaVersion(t.Context()); have != want || err != nil {
 					t.Errorf("version %d, want %d: %v", have, want, err)
 				}
 				if err := s.Check(t.Context()); err != nil {
@@ -83,12 +84,12 @@ func TestSQLStoreMigrateNeverGoesBack(t *testing.T) {
 			t.Errorf("newer and compatible: %v", err)
 		}
 		exec("UPDATE " + table + " SET min_compatible = 99")
-		for name, err := range map[string]error{"Migrate": s.Migrate(t.Context()), "MigrateTo": s.MigrateTo(t.Context(), 1)} {
+		for name, err := range map[string]error{"Migrate": s.Migrate(t.Context()), "MigrateTo": whole.SQLOf(s).MigrateTo(t.Context(), 1)} {
 			if !errors.Is(err, yekbar.ErrSchema) {
 				t.Errorf("%s: error %v, want ErrSchema", name, err)
 			}
 		}
-		if have, _, err := s.SchemaVersion(t.Context()); have != 99 || err != nil {
+		if have, _, err := whole.SQLOf(s).SchemaVersion(t.Context()); have != 99 || err != nil {
 			t.Errorf("version %d, %v; want 99", have, err)
 		}
 	})
@@ -125,7 +126,7 @@ func TestTablesAreDroppedDuringAnInspection(t *testing.T) {
 				s, db := d.Store(t, sqlstore.Config{})
 				migrated := errors.New("the other migration has not run")
 				reader := interruptedReader{db, c.before, sync.OnceFunc(func() {
-					migrated = s.MigrateTo(t.Context(), c.downTo)
+					migrated = whole.SQLOf(s).MigrateTo(t.Context(), c.downTo)
 				})}
 
 				state, err := initialrows.Inspect(t.Context(), reader, schema.Dialect(d.Dialect.String()), schema.Names{})

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -18,7 +20,8 @@ import (
 // direct way into its database.
 type operatorTest struct {
 	testing.TB
-	*sqlstore.Store
+	storage.Backend
+	store   *sqlstore.Store
 	db      *sql.DB
 	dialect sqlstore.Dialect
 }
@@ -30,7 +33,7 @@ func newOperatorTest(t testing.TB, d drivers.Driver) *operatorTest {
 	if err := s.Migrate(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	return &operatorTest{t, s, d.Open(t, dsn, false), d.Dialect}
+	return &operatorTest{t, whole.Backend(s), s, d.Open(t, dsn, false), d.Dialect}
 }
 
 func (o *operatorTest) table(name string) string {
@@ -71,7 +74,7 @@ func (o *operatorTest) applied(consumer string, ids ...string) {
 func (o *operatorTest) park(id string) {
 	o.Helper()
 	h := &yekbar.HeldMessage{Consumer: "c", MessageID: id, State: yekbar.StateParked, Reason: yekbar.ReasonDelayed, Message: yekbar.Message{ID: id}}
-	if held, err := o.Hold(o.Context(), h); err != nil || !held {
+	if held, err := o.Hold(o.Context(), h, storage.AnyVersion); err != nil || !held {
 		o.Fatalf("Hold: %v, %v", held, err)
 	}
 }
@@ -199,7 +202,7 @@ func TestSQLStoreRegisterGoesOn(t *testing.T) {
 		o := newOperatorTest(t, d)
 		register := func(consumer string, former ...string) {
 			o.Helper()
-			if err := o.Register(o.Context(), yekbar.Registration{Consumer: consumer, FormerNames: former}); err != nil {
+			if err := o.Register(o.Context(), storage.Registration{Consumer: consumer, FormerNames: former}); err != nil {
 				o.Fatal(err)
 			}
 		}
@@ -229,8 +232,8 @@ func TestSQLStoreAuditOrNothing(t *testing.T) {
 		o.park("m-1")
 		o.exec("DROP TABLE " + o.table(schema.AuditLog))
 		for name, act := range map[string]func() error{
-			"MakeDue": func() error { return o.MakeDue(ctx, "c", "m-1", by) },
-			"Discard": func() error { return o.Discard(ctx, "c", "m-1", by) },
+			"MakeDue": func() error { return o.store.MakeDue(ctx, "c", "m-1", by) },
+			"Discard": func() error { return o.store.Discard(ctx, "c", "m-1", by) },
 			"Forget":  func() error { return o.Forget(ctx, "c", "m-1", by) },
 			"pause":   func() error { return o.SetPaused(ctx, "c", true, by) },
 			"confirm": func() error { return o.ConfirmSubscription(ctx, "c", "s", by) },
@@ -259,7 +262,7 @@ func TestSQLStoreActsWhileItLists(t *testing.T) {
 		if err := s.Migrate(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		o := &operatorTest{t, s, db, d.Dialect}
+		o := &operatorTest{t, whole.Backend(s), s, db, d.Dialect}
 		const many = 45 // more than two pages
 		for i := range many {
 			o.park(fmt.Sprintf("m-%02d", i))

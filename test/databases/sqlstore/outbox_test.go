@@ -7,7 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 )
 
@@ -41,7 +42,7 @@ VALUES (%[1]d + 1, UNHEX(MD5(%[1]d)), %[2]d, 'held', 'orders', '%[1]d', '%[1]d',
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, 20*time.Second)
 	defer cancel()
-	woken, err := s.Store.(outbox.Backend).OutboxQueue().Wake(ctx, []outbox.Lane{{Number: 0}})
+	woken, err := whole.Backend(s.Store).OutboxQueue().Wake(ctx, []outboxtable.Lane{{Number: 0}})
 	if err != nil || len(woken.Keys) != keys {
 		t.Errorf("%d keys go on, %v; want %d", len(woken.Keys), err, keys)
 	}

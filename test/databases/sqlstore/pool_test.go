@@ -15,7 +15,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/membroker"
-	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -142,7 +142,7 @@ func work(ctx context.Context, takes time.Duration) error {
 
 func consumerOf[Tx any](t *testing.T, s yekbar.Store[Tx], h yekbar.Handler[Tx], c yekbar.Config) worker.Processor {
 	t.Helper()
-	if m, ok := yekbar.Find[storage.Migrator](s); !ok || m.Migrate(t.Context()) != nil {
+	if whole.SQLOf(s).Migrate(t.Context()) != nil {
 		t.Fatal("the tables can't be made")
 	}
 	consumer, err := yekbar.NewConsumer("shop", s, h, c)

@@ -11,6 +11,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -130,7 +132,7 @@ func TestMySQLRefusesASideQuery(t *testing.T) {
 	}
 	r.part = "max_allowed_packet"
 	large := &yekbar.HeldMessage{Consumer: "test", MessageID: "large", State: yekbar.StateDead, Reason: yekbar.ReasonPermanent, Message: yekbar.Message{Payload: make([]byte, 1<<20)}}
-	_, err = store.Hold(s.ctx, large)
+	_, err = whole.Backend(store).Hold(s.ctx, large, storage.AnyVersion)
 	s.wantError(err, yekbar.ErrEnvironment, errRefused)
 
 	r.part = "PROCESSLIST" // only lost connections need it

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/records/prune"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -21,7 +22,8 @@ const longRetention = 45 * 365 * 24 * time.Hour
 // replica returns the store of another process.
 func (o *operatorTest) replica() *operatorTest {
 	other := *o
-	other.Store = sqlstore.New(o.db, o.dialect, sqlstore.Config{AllowUnguarded: "it runs no handler"})
+	other.store = sqlstore.New(o.db, o.dialect, sqlstore.Config{AllowUnguarded: "it runs no handler"})
+	other.Backend = whole.Backend(other.store)
 	return &other
 }
 
@@ -132,7 +134,7 @@ func TestLockedWatermarksLeaveThePoolFree(t *testing.T) {
 	t.Parallel()
 	d := drivers.Named(t, "pgx") // it waits for a lock without a limit
 	o := newOperatorTest(t, d)
-	pool, _, _ := o.Database()
+	pool, _, _ := whole.SQLOf(o.store).Database()
 	pool.SetMaxOpenConns(2)
 
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
@@ -163,7 +165,7 @@ func TestLockedWatermarksLeaveThePoolFree(t *testing.T) {
 func TestConsumersPruneInTurns(t *testing.T) {
 	t.Parallel()
 	o := newOperatorTest(t, drivers.Named(t, "pgx"))
-	pool, _, _ := o.Database()
+	pool, _, _ := whole.SQLOf(o.store).Database()
 	pool.SetMaxOpenConns(2)
 
 	var consumers sync.WaitGroup

@@ -16,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/console"
 	"github.com/yekbar-go/yekbar/internal/operator/dbadmin"
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -165,7 +166,7 @@ func TestChecksLeaveNoErrorInTheServersLog(t *testing.T) {
 			t.Errorf("page %q: status %d", page, w.Code)
 		}
 	}
-	admin, _ := dbadmin.Of(clerk)
+	admin, _ := dbadmin.Of(whole.SQLOf(clerk))
 	admin.HasEntities(s.ctx, "test")
 	wantQuiet("the console's pages")
 }

@@ -41,7 +41,7 @@ func BenchmarkBulkChanges(b *testing.B) {
 			for b.Loop() {
 				s := newOperatorTest(b, drivers.Named(b, name))
 				s.buryMany(3 * n)
-				o, err := operate.New(s.Store)
+				o, err := operate.New(s.store)
 				if err != nil {
 					b.Fatal(err)
 				}

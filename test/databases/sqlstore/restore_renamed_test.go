@@ -5,9 +5,10 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 )
@@ -15,16 +16,10 @@ import (
 // The next move of late rows would drop a message that was restored under the former name.
 func TestARestoreUnderAFormerNameIsRefused(t *testing.T) {
 	t.Parallel()
-	type store interface {
-		yekbar.HoldingStore
-		yekbar.OperatorStore
-		yekbar.RegistryStore
-		storage.RestoreStore
-	}
-	check := func(t *testing.T, s store) {
+	check := func(t *testing.T, s storage.Backend) {
 		ctx, ada := t.Context(), yekbar.Actor{Name: "ada", Reason: "test"}
-		must.Get(s.Hold(ctx, &yekbar.HeldMessage{Consumer: "orders", MessageID: "1", State: yekbar.StateDead, Reason: yekbar.ReasonPermanent}))
-		must.Succeed(t, s.Discard(ctx, "orders", "1", ada), s.Register(ctx, yekbar.Registration{Consumer: "sales", FormerNames: []string{"orders"}}))
+		must.Get(s.Hold(ctx, &yekbar.HeldMessage{Consumer: "orders", MessageID: "1", State: yekbar.StateDead, Reason: yekbar.ReasonPermanent}, storage.AnyVersion))
+		must.Succeed(t, s.Discard(ctx, "orders", "1", storage.AnyVersion, ada), s.Register(ctx, storage.Registration{Consumer: "sales", FormerNames: []string{"orders"}}))
 
 		if err := s.Restore(ctx, "orders", "1", ada); !errors.Is(err, yekbar.ErrNotDiscarded) {
 			t.Errorf("got %v, want a refusal", err)
@@ -32,9 +27,9 @@ func TestARestoreUnderAFormerNameIsRefused(t *testing.T) {
 		must.Succeed(t, s.Restore(ctx, "sales", "1", ada))
 	}
 
-	check(t, memstore.New())
+	check(t, memtest.New())
 	drivers.Each(t, func(t *testing.T, d drivers.Driver) {
 		s, _ := d.Store(t, sqlstore.Config{})
-		check(t, s)
+		check(t, whole.Backend(s))
 	})
 }

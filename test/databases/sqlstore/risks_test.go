@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -19,7 +20,7 @@ func TestAStoreReportsNoRiskForDurableCommits(t *testing.T) {
 	dsn := d.DSN(t)
 	for _, setting := range []string{"off", "local", "on"} {
 		store := sqlstore.New(d.Open(t, dsn+"&synchronous_commit="+setting, true), d.Dialect, sqlstore.Config{})
-		if risks, err := store.Risks(t.Context()); err != nil || len(risks) != 0 {
+		if risks, err := whole.Backend(store).Risks(t.Context()); err != nil || len(risks) != 0 {
 			t.Errorf("with %s: %v, %v; want no risks", setting, risks, err)
 		}
 	}

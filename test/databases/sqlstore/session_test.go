@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/push"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
@@ -40,23 +41,25 @@ var emojiIDs = []string{"é😀", "é😁", "é😂"}
 // A sessionClient is a store whose sessions have the settings under test.
 type sessionClient struct {
 	idleClient
-	t  *testing.T
-	db *sql.DB
+	t        *testing.T
+	db       *sql.DB
+	sqlStore *sqlstore.Store // over db, also if the client is a pgxstore
 }
 
 // openSessionClient opens a database with further options in its DSN. setup is one of idleSetups.
 func openSessionClient(t *testing.T, setup, url, options string) sessionClient {
-	var c idleClient
+	config := sqlstore.Config{AllowUnguarded: "a test"}
 	if strings.HasPrefix(setup, "pgxstore") {
-		c = openIdleClient(t, setup, url+options)
-	} else {
-		d := idleDriver(t, setup).On(func(testing.TB) string { return url })
-		db := d.Open(t, d.DSN(t)+options, !strings.Contains(setup, "unguarded"))
-		db.SetMaxOpenConns(1)
-		c = idleClientOf(sqlstore.New(db, d.Dialect, sqlstore.Config{AllowUnguarded: "a test"}), (*sql.Tx).ExecContext)
+		c := openIdleClient(t, setup, url+options)
+		db, _, _ := c.Database()
+		return sessionClient{c, t, db, sqlstore.New(db, sqlstore.PostgreSQL, config)}
 	}
-	db, _, _ := c.common.Database()
-	return sessionClient{c, t, db}
+
+	d := idleDriver(t, setup).On(func(testing.TB) string { return url })
+	db := d.Open(t, d.DSN(t)+options, !strings.Contains(setup, "unguarded"))
+	db.SetMaxOpenConns(1)
+	store := sqlstore.New(db, d.Dialect, config)
+	return sessionClient{idleClientOf(store, (*sql.Tx).ExecContext), t, db, store}
 }
 
 func emojiMessages() (ms []*yekbar.Message) {
@@ -92,15 +95,15 @@ func (c sessionClient) write(consumer string) {
 		held = append(held, &yekbar.HeldMessage{Consumer: consumer, MessageID: m.ID, State: yekbar.StateParked, Reason: "retry", Errors: []string{m.ID}, Message: *m})
 	}
 
-	_, err := c.Hold(ctx, held[0])
+	_, err := c.Hold(ctx, held[0], storage.AnyVersion)
 	noError(c.t, err)
-	_, err = c.common.ParkAll(ctx, held, time.Second)
+	_, err = c.ParkAll(ctx, held, time.Second)
 	noError(c.t, err)
 
 	// The application begins this transaction itself.
 	tx := must.Get(c.db.BeginTx(ctx, nil))
 	defer func() { _ = tx.Rollback() }() // after an error
-	noError(c.t, must.Get(outbox.New(c.common, outbox.Config{})).Add(ctx, tx, emojiMessages()...))
+	noError(c.t, must.Get(outbox.New(c.sqlStore, outbox.Config{})).Add(ctx, tx, emojiMessages()...))
 	noError(c.t, tx.Commit())
 
 	noError(c.t, must.Get(sqlbroker.NewPublisher(c.queues(), sqlbroker.PublisherConfig{})).Publish(ctx, emojiMessages()))
@@ -129,7 +132,7 @@ func (c sessionClient) read(consumer string) {
 		}
 		noError(c.t, c.run(ctx, "SELECT 1", yekbar.Claim{Consumer: consumer, MessageID: h.MessageID, FromParked: true, Wait: time.Second}))
 	}
-	for h, err := range c.common.Held(ctx, yekbar.HeldFilter{Consumer: consumer}) {
+	for h, err := range c.Held(ctx, yekbar.HeldFilter{Consumer: consumer}) {
 		noError(c.t, err)
 		c.t.Errorf("the parked message %q was not applied", h.MessageID)
 	}
@@ -146,7 +149,7 @@ func (c sessionClient) relay(ctx context.Context) (ms []*yekbar.Message) {
 		ms = append(ms, m)
 		return nil
 	}}
-	relay := must.Get(outbox.NewRelay(c.common, publisher, outbox.RelayConfig{Logger: slog.New(slog.DiscardHandler)}))
+	relay := must.Get(outbox.NewRelay(c.sqlStore, publisher, outbox.RelayConfig{Logger: slog.New(slog.DiscardHandler)}))
 
 	ended := make(chan error, 1)
 	go func() {
@@ -162,13 +165,13 @@ func (c sessionClient) relay(ctx context.Context) (ms []*yekbar.Message) {
 }
 
 func (c sessionClient) outboxHasWaiting(ctx context.Context) bool {
-	_, dialect, names := c.common.Database()
+	_, dialect, names := c.Database()
 	err := c.db.QueryRowContext(ctx, "SELECT 1 FROM "+names.Table(dialect, "outbox_messages")+" WHERE state = 'waiting' LIMIT 1").Scan(new(int))
 	return !errors.Is(err, sql.ErrNoRows)
 }
 
 func (c sessionClient) queues() *sqlbroker.Broker {
-	_, dialect, _ := c.common.Database()
+	_, dialect, _ := c.Database()
 	return must.Get(sqlbroker.New(c.db, dialect, sqlbroker.Config{}))
 }
 
@@ -190,8 +193,8 @@ func (c sessionClient) receive(ctx context.Context) (ms []*yekbar.Message) {
 // checkSession lets an unusual session and a usual one read each other's rows.
 func checkSession(t *testing.T, setup, url, options string) sessionClient {
 	usual, unusual := openSessionClient(t, setup, url, ""), openSessionClient(t, setup, url, options)
-	noError(t, unusual.common.Migrate(t.Context()))
-	noError(t, unusual.common.Check(t.Context()))
+	noError(t, unusual.Migrate(t.Context()))
+	noError(t, unusual.sqlStore.Check(t.Context()))
 	unusual.write("first")
 	usual.read("first")
 	usual.write("second")
@@ -265,18 +268,18 @@ func TestRefusedSessionsOfMariaDBAndMySQL(t *testing.T) {
 		for options, step := range steps {
 			ctx := t.Context()
 			c := openSessionClient(t, setup, url, options)
-			_, readErr := c.HeldKeys(ctx, "test")
+			_, readErr := c.HeldKeys(ctx, "test", storage.KeyFilter{})
 			_, sourceErr := sqlbroker.NewSource(ctx, c.queues(), sqlbroker.SourceConfig{Queue: "orders"})
 			errs := map[string]error{
-				"Check":     c.common.Check(ctx),
-				"Migrate":   c.common.Migrate(ctx),
+				"Check":     c.Check(ctx),
+				"Migrate":   c.Migrate(ctx),
 				"a message": c.run(ctx, "SELECT 1", sqlClaim("a")...),
 				"a read":    readErr,
 				"a source":  sourceErr,
 				"Publish":   must.Get(sqlbroker.NewPublisher(c.queues(), sqlbroker.PublisherConfig{})).Publish(ctx, emojiMessages()),
 			}
 			tx := must.Get(c.db.BeginTx(ctx, nil))
-			errs["Add"] = must.Get(outbox.New(c.common, outbox.Config{})).Add(ctx, tx, emojiMessages()...)
+			errs["Add"] = must.Get(outbox.New(c.sqlStore, outbox.Config{})).Add(ctx, tx, emojiMessages()...)
 			noError(t, errors.Join(tx.Rollback(), c.db.Close()))
 
 			for call, err := range errs {
@@ -316,7 +319,7 @@ func TestTheEncodingOfAPostgreSQLSession(t *testing.T) {
 			c := openSessionClient(t, setup, url, "&client_encoding=LATIN1")
 			wantRefusal := func(when string) {
 				t.Helper()
-				if err := c.common.Check(ctx); !errors.Is(err, yekbar.ErrEnvironment) || !strings.Contains(err.Error(), "client_encoding=UTF8") {
+				if err := c.sqlStore.Check(ctx); !errors.Is(err, yekbar.ErrEnvironment) || !strings.Contains(err.Error(), "client_encoding=UTF8") {
 					t.Errorf("%s: got %v, want a refusal", when, err)
 				}
 			}
@@ -330,7 +333,7 @@ func TestTheEncodingOfAPostgreSQLSession(t *testing.T) {
 			}
 
 			// The step of the refusal would let this message take effect again.
-			noError(t, c.common.Check(ctx))
+			noError(t, c.sqlStore.Check(ctx))
 			noError(t, c.run(ctx, "the handler of a duplicate", claim...))
 		}
 	})

@@ -9,14 +9,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
-	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -46,12 +46,12 @@ func newSilentCase(t *testing.T, setup string) silentCase {
 	p := proxy.Start(t, idleDriver(t, setup).Migrated().URL(t))
 	c := openIdleClient(t, setup, p.URL())
 	t.Cleanup(p.CutAll)
-	db, _, _ := c.common.Database()
+	db, _, _ := c.Database()
 	return silentCase{c, p, db}
 }
 
 func (c silentCase) read(ctx context.Context) error {
-	_, _, err := c.common.Paused(ctx, "test")
+	_, _, err := c.Paused(ctx, "test")
 	return err
 }
 
@@ -168,8 +168,8 @@ func TestSilentIdleConnectionsAreReplaced(t *testing.T) {
 		if setup == "pgxstore" { // even a pool without our time limits
 			pool := must.Get(pgxpool.New(t.Context(), fmt.Sprint(c.proxy.URL(), "&pool_max_conns=", connections)))
 			t.Cleanup(pool.Close)
-			c.common = pgxstore.New(pool, pgxstore.Config{}).Unwrap().(*sqlstore.Store)
-			c.db, _, _ = c.common.Database()
+			c.idleClient = idleClientOf(pgxstore.New(pool, pgxstore.Config{}), pgx.Tx.Exec)
+			c.db, _, _ = c.Database()
 		} else {
 			c.db.SetMaxOpenConns(connections)
 			c.db.SetMaxIdleConns(connections)
@@ -200,7 +200,7 @@ func TestListenTellsSilentFromQuiet(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
 	c := newSilentCase(t, "pgxstore")
-	listener := c.HoldingStore.(*pgxstore.Store).OutboxQueue().(outbox.Listener)
+	listener := c.OutboxQueue().(outboxtable.Listener)
 
 	secondPing := c.proxy.Arm(proxy.Fault{On: proxy.Contains("ping"), Pass: 1, Do: proxy.SilentBefore})
 	c.wantGivenUp(t, func() error { return listener.Listen(t.Context(), func() {}) })
@@ -219,7 +219,7 @@ func TestVanishedHandlersDoNotTakeTurns(t *testing.T) {
 		const handlers, update = 3, "UPDATE stock SET units = units + 1"
 		d := idleDriver(t, setup)
 		url := d.URL(t)
-		noError(t, openIdleClient(t, setup, url).common.Migrate(t.Context()))
+		noError(t, openIdleClient(t, setup, url).Migrate(t.Context()))
 		if strings.Contains(setup, "PgBouncer") {
 			d = drivers.Named(t, "pq") // it prepares no statements
 		}

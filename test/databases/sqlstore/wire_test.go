@@ -12,6 +12,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -82,10 +84,10 @@ func TestSQLStoreEscapedAndLost(t *testing.T) {
 				}
 				store := s.Store.(*sqlstore.Store)
 				boundary = nil
-				if _, err := store.AttemptStatements(s.ctx, sqlClaim("m-1"), [][]yekbar.Statement{nil}); !errors.As(err, &boundary) || !boundary.Escaped {
+				if _, err := whole.SQLOf(store).AttemptStatements(s.ctx, sqlClaim("m-1"), [][]yekbar.Statement{nil}); !errors.As(err, &boundary) || !boundary.Escaped {
 					t.Errorf("the next attempt with statements: %v", err)
 				}
-				if held, err := store.Hold(s.ctx, &yekbar.HeldMessage{Consumer: "test", MessageID: "m-1", State: yekbar.StateDead, Reason: yekbar.ReasonBoundary}); err != nil || !held {
+				if held, err := whole.Backend(store).Hold(s.ctx, &yekbar.HeldMessage{Consumer: "test", MessageID: "m-1", State: yekbar.StateDead, Reason: yekbar.ReasonBoundary}, storage.AnyVersion); err != nil || !held {
 					t.Errorf("Hold: %v, %v", held, err)
 				}
 				if got, err := store.Claim(s.ctx, "test", "m-1"); err != nil || got.State != yekbar.StateDead {

@@ -6,11 +6,11 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/operator/recovering"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/yekbartest"
 )
 
@@ -19,7 +19,7 @@ func (s *site) restoreFinding(st store) doctor.Finding {
 	source := s.broker.Source("orders")
 	defer func() { must.Succeed(s, source.Close(s.Context())) }()
 
-	asked := &doctor.Broker{Consumer: "orders", Compared: doctor.Compare(s.Context(), "orders", source, abilities.Of(st))}
+	asked := &doctor.Broker{Consumer: "orders", Compared: doctor.Compare(s.Context(), "orders", source, whole.Backend(st))}
 	findings := doctor.Examine(s.Context(), doctor.Patient{Store: st, Broker: asked})
 	return findings[slices.IndexFunc(findings, func(f doctor.Finding) bool { return f.Check == "restore" })]
 }

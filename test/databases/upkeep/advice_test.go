@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
 
@@ -32,7 +33,7 @@ func run(statements string) step { return func(s *site) { s.exec(statements) } }
 func migrate(s *site) { s.migrate() }
 
 func migrateTo(version int) step {
-	return func(s *site) { must.Succeed(s, s.open().MigrateTo(s.Context(), version)) }
+	return func(s *site) { must.Succeed(s, whole.SQLOf(s.open()).MigrateTo(s.Context(), version)) }
 }
 
 // followAll tries each row on a new database of each of its kinds.

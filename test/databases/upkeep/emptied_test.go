@@ -13,8 +13,8 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
-	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -34,7 +34,7 @@ func TestAdviceForEmptyTablesOfEachVersion(t *testing.T) {
 			}
 			each(t, kinds, func(s *site) {
 				st := s.open()
-				must.Succeed(s, st.MigrateTo(s.Context(), version))
+				must.Succeed(s, whole.SQLOf(st).MigrateTo(s.Context(), version))
 				s.truncate(version)
 				s.wantError(st.Check(s.Context()), "run yekbar migrate")
 
@@ -220,11 +220,11 @@ func TestAdviceOfAHandlerWithoutTheInstallation(t *testing.T) {
 func TestNewLanesStayPaused(t *testing.T) {
 	each(t, everywhere, func(s *site) {
 		st := s.migrate()
-		must.Succeed(s, recovery.PauseAll.Write(s.Context(), st, recovery.State{Stage: recovery.Begun}, yekbar.Actor{Name: "ada", Reason: "staging"}))
+		must.Succeed(s, recovery.PauseAll.Write(s.Context(), whole.Backend(st), recovery.State{Stage: recovery.Begun}, yekbar.Actor{Name: "ada", Reason: "staging"}))
 		s.exec("DELETE FROM {outbox_lanes}")
 		s.migrate()
 
-		got, err := st.(outbox.Backend).OutboxQueue().Lease(s.Context(), "relay", nil, time.Millisecond)
+		got, err := whole.Backend(st).OutboxQueue().Lease(s.Context(), "relay", nil, time.Millisecond)
 		if err != nil || len(got.Lanes) > 0 || got.Missing > 0 {
 			s.Errorf("a relay got %+v, %v", got, err)
 		}
@@ -249,7 +249,7 @@ func TestDamagedTablesCanBeDropped(t *testing.T) {
 			s.sell(st, strconv.Itoa(i))
 			s.exec(damage)
 
-			must.Succeed(s, st.MigrateTo(s.Context(), 0))
+			must.Succeed(s, whole.SQLOf(st).MigrateTo(s.Context(), 0))
 			s.wantError(st.Check(s.Context()), "there are none")
 			s.broker = membroker.New(membroker.Config{})
 		}

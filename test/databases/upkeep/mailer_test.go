@@ -44,12 +44,12 @@ type mailerParts struct {
 func (m *mailer) parts() mailerParts {
 	st := m.open()
 	if st, ok := st.(*pgxstore.Store); ok {
-		return partsOf(m, st, st.InTx)
+		return partsOf(m, st)
 	}
-	return partsOf(m, st.(*sqlstore.Store), st.(*sqlstore.Store).InTx)
+	return partsOf(m, st.(*sqlstore.Store))
 }
 
-func partsOf[Tx any](m *mailer, st yekbar.Store[Tx], inTx func(context.Context, func(context.Context, Tx) error) error) mailerParts {
+func partsOf[Tx any](m *mailer, st yekbar.Store[Tx]) mailerParts {
 	quiet := slog.New(slog.DiscardHandler)
 	send := func(context.Context, *effect.Call) ([]byte, error) {
 		m.mails.Add(1)
@@ -59,7 +59,7 @@ func partsOf[Tx any](m *mailer, st yekbar.Store[Tx], inTx func(context.Context, 
 	box := must.Get(outbox.New(st, outbox.Config{Source: "shop"}))
 
 	plan := func(id string) error {
-		return inTx(m.Context(), func(ctx context.Context, tx Tx) error {
+		return st.InTx(m.Context(), func(ctx context.Context, tx Tx) error {
 			if err := mail.Plan(ctx, tx, &yekbar.Message{ID: id}); err != nil {
 				return err
 			}
@@ -69,7 +69,7 @@ func partsOf[Tx any](m *mailer, st yekbar.Store[Tx], inTx func(context.Context, 
 	return mailerParts{
 		plan:   plan,
 		worker: must.Get(mail.Worker(worker.Config{Logger: quiet})),
-		relay:  must.Get(outbox.NewRelay(st.(outbox.Backend), m.broker.Publisher(), outbox.RelayConfig{Lease: 3 * time.Second, Logger: quiet})),
+		relay:  must.Get(outbox.NewRelay(st, m.broker.Publisher(), outbox.RelayConfig{Lease: 3 * time.Second, Logger: quiet})),
 	}
 }
 

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -38,7 +38,7 @@ func testReset(s *site) {
 	s.sell(st, "a")
 	must.Succeed(s,
 		st.SetPaused(s.Context(), "orders", true, yekbar.Actor{Name: "ada", Reason: "lunch"}),
-		abilities.Of(st).RelayPause.PauseRelays(s.Context(), true),
+		whole.Backend(st).PauseRelays(s.Context(), true),
 	)
 	lastEntry := s.value("SELECT MAX(id) FROM {audit_log}")
 
@@ -75,7 +75,7 @@ func TestResetRepairsTheTables(t *testing.T) {
 func TestResetMigratesOlderTables(t *testing.T) {
 	each(t, everywhere, func(s *site) {
 		st := s.open()
-		must.Succeed(s, st.MigrateTo(s.Context(), 4))
+		must.Succeed(s, whole.SQLOf(st).MigrateTo(s.Context(), 4))
 		yekbartest.Reset(s, st)
 		must.Succeed(s, st.Check(s.Context()))
 	})

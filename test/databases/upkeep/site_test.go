@@ -15,7 +15,6 @@ import (
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -41,9 +40,9 @@ type site struct {
 
 // A store has what the tests need of both SQL stores.
 type store interface {
-	storage.Migrator
-	yekbar.Checker
 	yekbar.OperatorStore
+	Migrate(ctx context.Context) error
+	Check(ctx context.Context) error
 }
 
 // The kinds of sites. The driver mysql connects to MariaDB.

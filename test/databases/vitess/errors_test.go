@@ -13,7 +13,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 )
@@ -91,7 +93,7 @@ func TestErrorsHaveNoPayload(t *testing.T) {
 			t.Fatalf("the error of Vitess itself has no value: %v", err)
 		}
 		_, handler := s.consumer(book("ledger")).Process(t.Context(), m)
-		_, hold := s.Hold(t.Context(), &yekbar.HeldMessage{Consumer: "books", MessageID: m.ID, Message: *m, State: yekbar.StateDead})
+		_, hold := whole.Backend(s).Hold(t.Context(), &yekbar.HeldMessage{Consumer: "books", MessageID: m.ID, Message: *m, State: yekbar.StateDead}, storage.AnyVersion)
 		add := s.InTx(t.Context(), func(ctx context.Context, tx *sql.Tx) error {
 			return must.Get(outbox.New(s.Store, outbox.Config{})).Add(ctx, tx, m)
 		})

@@ -7,6 +7,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -21,12 +23,12 @@ func TestVitessAnswersGlances(t *testing.T) {
 		ctx := t.Context()
 		must.Succeed(t, c.direct(t, target).Migrate(ctx))
 		store := sqlstore.New(c.open(t, target), sqlstore.MariaDB, sqlstore.Config{})
-		store.ExpectHeadStarts("idle")
-		store.ExpectHeadStarts("busy")
+		whole.Backend(store).ExpectHeadStarts("idle")
+		whole.Backend(store).ExpectHeadStarts("busy")
 		park := func(id, key string, delay time.Duration) {
-			must.Get(store.Hold(ctx, &yekbar.HeldMessage{
+			must.Get(whole.Backend(store).Hold(ctx, &yekbar.HeldMessage{
 				Consumer: "busy", MessageID: id, State: yekbar.StateParked, Delay: delay, Ordered: true, Message: yekbar.Message{OrderingKey: key},
-			}))
+			}, storage.AnyVersion))
 		}
 
 		park("head", "k", time.Hour)
@@ -34,15 +36,15 @@ func TestVitessAnswersGlances(t *testing.T) {
 			park(strconv.Itoa(i), "k", 0)
 		}
 		await.True(t, time.Minute, "a glance finds nothing on "+target, func() bool {
-			due, keys := store.Glance(ctx, "idle", true)
+			due, keys := whole.Backend(store).Glance(ctx, "idle", true)
 			return !due && !keys
 		})
-		if due, keys := store.Glance(ctx, "busy", true); !due || !keys {
+		if due, keys := whole.Backend(store).Glance(ctx, "busy", true); !due || !keys {
 			t.Errorf("%s: Glance returned %v and %v, want true", target, due, keys)
 		}
 
 		// The pages behind the first have windows for head starts.
 		park("free", "other", 0)
-		await.True(t, time.Minute, "the free message is taken", func() bool { return len(must.Get(store.TakeDue(ctx, "busy", 1, time.Hour))) == 1 })
+		await.True(t, time.Minute, "the free message is taken", func() bool { return len(must.Get(whole.Backend(store).TakeDue(ctx, "busy", 1, time.Hour))) == 1 })
 	}
 }

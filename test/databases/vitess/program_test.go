@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/await"
@@ -81,7 +82,7 @@ func TestALargeBacklog(t *testing.T) {
 		}
 		return err
 	}))
-	if n, err := s.AssumeCalled(t.Context(), "charge", yekbar.Actor{Name: "a test", Reason: "a restore"}); n != many {
+	if n, err := whole.Backend(s).AssumeCalled(t.Context(), "charge", yekbar.Actor{Name: "a test", Reason: "a restore"}); n != many {
 		t.Errorf("AssumeCalled returned %d, %v", n, err)
 	}
 	succeed := func(commands ...string) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 )
@@ -34,12 +35,12 @@ func TestTheStoreAndItsUserShareAConnection(t *testing.T) {
 			})
 			for range 2 {
 				must.Get(s.db.Exec("SET transaction_mode = 'multi', innodb_lock_wait_timeout = 7"))
-				must.Get(s.AddFailure(t.Context(), "books", "m", "at READ COMMITTED"))
+				must.Get(whole.Backend(s).AddFailure(t.Context(), "books", "m", "at READ COMMITTED"))
 				must.Get(consumer.Process(t.Context(), message(high)))
 				if want := "SINGLE REPEATABLE-READ 7"; inHandler != want {
 					t.Errorf("the handler has the settings %s, want %s (guarded: %v)", inHandler, want, guarded)
 				}
-				must.Get(s.AddFailure(t.Context(), "books", "m", "at READ COMMITTED"))
+				must.Get(whole.Backend(s).AddFailure(t.Context(), "books", "m", "at READ COMMITTED"))
 				wantUsers("the store's transactions")
 			}
 			if guarded {
@@ -104,7 +105,7 @@ func TestEachReadReachesTheShard(t *testing.T) {
 
 func TestIgnoredSettingsAreReported(t *testing.T) {
 	c := start(t, map[string]string{"enable-system-settings": "false"})
-	if risks := must.Get(c.site(t, "main").Risks(t.Context())); len(risks) != 1 || !strings.Contains(risks[0].Mend, "--enable-system-settings") {
+	if risks := must.Get(whole.Backend(c.site(t, "main")).Risks(t.Context())); len(risks) != 1 || !strings.Contains(risks[0].Mend, "--enable-system-settings") {
 		t.Errorf("the risks are %v", risks)
 	}
 }
@@ -136,7 +137,7 @@ func TestMigrate(t *testing.T) {
 		s := c.site(t, target)
 		must.Succeed(t, s.Check(t.Context()))
 		wantError(t, s.InstallOutboxSQL(t.Context()), yekbar.ErrEnvironment, "directly on the MySQL primary")
-		if risks := must.Get(s.Risks(t.Context())); risks != nil {
+		if risks := must.Get(whole.Backend(s).Risks(t.Context())); risks != nil {
 			t.Errorf("the risks are %v", risks)
 		}
 	})

@@ -15,7 +15,10 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/membroker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -29,30 +32,20 @@ func TestMain(m *testing.M) { os.Exit(servers.Main(m)) }
 
 const consumer = "inventory"
 
-// records has the methods of a store that the tests need, beside transactions.
-type records interface {
-	yekbar.HoldingStore
-	yekbar.AttemptStore
-	yekbar.OperatorStore
-}
-
 // A site is a new database and a broker. The consumer stores each message's payload as its
 // result, so the claim shows which payload was applied.
 type site struct {
 	*testing.T
-	records
+	storage.Backend
 	store  yekbar.Store[any]
 	broker *membroker.Broker
 
 	beforeHold, afterTake func() // of the worker; nil: nothing happens
 }
 
-func newSite[Tx any](t *testing.T, s interface {
-	yekbar.Store[Tx]
-	records
-}) *site {
+func newSite[Tx any](t *testing.T, s yekbar.Store[Tx]) *site {
 	store := yekbar.MapTx(s, func(_ context.Context, tx Tx) (any, error) { return tx, nil }, func(tx any) (Tx, error) { return tx.(Tx), nil })
-	return &site{T: t, records: s, store: store, broker: membroker.New(membroker.Config{Capabilities: membroker.Typical()})}
+	return &site{T: t, Backend: whole.Backend(s), store: store, broker: membroker.New(membroker.Config{Capabilities: membroker.Typical()})}
 }
 
 func sqlSite(t *testing.T, d drivers.Driver) *site {
@@ -63,7 +56,7 @@ func sqlSite(t *testing.T, d drivers.Driver) *site {
 // onEachStore runs a test on every store and database.
 func onEachStore(t *testing.T, test func(s *site)) {
 	t.Parallel()
-	t.Run("memstore", func(t *testing.T) { test(newSite[*memstore.Tx](t, memstore.New())) })
+	t.Run("memstore", func(t *testing.T) { test(newSite[*memstore.Tx](t, memtest.New())) })
 	t.Run("pgxstore", func(t *testing.T) {
 		pool := must.Get(pgxstore.Open(t.Context(), drivers.Named(t, "pgx").DSN(t)))
 		t.Cleanup(pool.Close)
@@ -76,22 +69,19 @@ func onEachStore(t *testing.T, test func(s *site)) {
 
 // hooked is the store as the worker sees it.
 type hooked struct {
-	yekbar.Store[any]
-	yekbar.HoldingStore
+	whole.Store[any]
 	s *site
 }
 
-func (h hooked) Unwrap() any { return h.Store }
-
-func (h hooked) Hold(ctx context.Context, m *yekbar.HeldMessage) (bool, error) {
+func (h hooked) Hold(ctx context.Context, m *yekbar.HeldMessage, version yekbar.Version) (bool, error) {
 	if h.s.beforeHold != nil {
 		h.s.beforeHold()
 	}
-	return h.HoldingStore.Hold(ctx, m)
+	return h.Store.Hold(ctx, m, version)
 }
 
 func (h hooked) TakeDue(ctx context.Context, consumer string, limit int, lease time.Duration) ([]*yekbar.HeldMessage, error) {
-	due, err := h.HoldingStore.TakeDue(ctx, consumer, limit, lease)
+	due, err := h.Store.TakeDue(ctx, consumer, limit, lease)
 	if len(due) > 0 && h.s.afterTake != nil {
 		h.s.afterTake()
 	}
@@ -100,7 +90,7 @@ func (h hooked) TakeDue(ctx context.Context, consumer string, limit int, lease t
 
 // work runs a worker until the test ends.
 func (s *site) work(h yekbar.Handler[any], yc yekbar.Config, wc worker.Config) {
-	c := must.Get(yekbar.NewResultConsumer(consumer, hooked{s.store, s.records, s}, func(ctx context.Context, tx any, m *yekbar.Message) ([]byte, error) {
+	c := must.Get(yekbar.NewResultConsumer(consumer, hooked{whole.Of(s.store), s}, func(ctx context.Context, tx any, m *yekbar.Message) ([]byte, error) {
 		return m.Payload, h(ctx, tx, m)
 	}, yc))
 	s.run(c, wc)

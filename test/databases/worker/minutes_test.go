@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -83,7 +84,7 @@ func TestALockedTableOfMinutesKeepsNoConnection(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer func() { _ = locker.Rollback() }() // the end of the test ends it too
-		_, dialect, names := s.Database()
+		_, dialect, names := whole.SQLOf(s).Database()
 		lock := "LOCK TABLE " + names.Table(dialect, schema.WorkerMinutes)
 		if d.Dialect == sqlstore.MariaDB {
 			lock += " WRITE"
@@ -93,12 +94,12 @@ func TestALockedTableOfMinutesKeepsNoConnection(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
-		saveErr := s.SaveMinutes(ctx, rowsOfAWrite(time.Now(), 0))
-		_, pruneErr := s.PruneMinutes(ctx, time.Now())
+		saveErr := whole.Backend(s).SaveMinutes(ctx, rowsOfAWrite(time.Now(), 0))
+		_, pruneErr := whole.Backend(s).PruneMinutes(ctx, time.Now())
 		if saveErr == nil || pruneErr == nil || ctx.Err() != nil {
 			t.Errorf("got %v and %v, and the caller's context has %v; want two errors before it ends", saveErr, pruneErr, ctx.Err())
 		}
-		if _, err := s.MinuteClock(ctx); err != nil {
+		if _, err := whole.Backend(s).MinuteClock(ctx); err != nil {
 			t.Errorf("the connection is not usable afterwards: %v", err)
 		}
 	})
@@ -135,8 +136,8 @@ func eachDatabase(b *testing.B, run func(*testing.B, *sqlstore.Store, *sql.DB)) 
 func BenchmarkMinutesWrite(b *testing.B) {
 	eachDatabase(b, func(b *testing.B, s *sqlstore.Store, _ *sql.DB) {
 		for b.Loop() {
-			now, err := s.MinuteClock(b.Context())
-			if err = errors.Join(err, s.SaveMinutes(b.Context(), rowsOfAWrite(now, 0))); err != nil {
+			now, err := whole.Backend(s).MinuteClock(b.Context())
+			if err = errors.Join(err, whole.Backend(s).SaveMinutes(b.Context(), rowsOfAWrite(now, 0))); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -183,7 +184,7 @@ func BenchmarkMinutesActivity(b *testing.B) {
 					rows = append(rows, both[1])
 				}
 			}
-			if err := s.SaveMinutes(b.Context(), rows); err != nil {
+			if err := whole.Backend(s).SaveMinutes(b.Context(), rows); err != nil {
 				b.Fatal(err)
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/records/prune"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -19,7 +20,7 @@ import (
 
 // fillClaims gives a new consumer some thousand claims. One in oneIn of them has expired.
 func fillClaims(t testing.TB, s *sqlstore.Store, consumer string, thousands, oneIn int) {
-	db, dialect, _ := s.Database()
+	db, dialect, _ := whole.SQLOf(s).Database()
 	exec := func(text string, args ...any) {
 		must.Get(db.ExecContext(t.Context(), sqltext.Statement(dialect, schema.Names{}, text), args...))
 	}
@@ -43,7 +44,7 @@ FROM numbers a, numbers b WHERE a.n < %d AND a.n %% %d %s ORDER BY a.n`, consume
 	if dialect == schema.PostgreSQL {
 		exec("VACUUM ANALYZE {processed_messages}")
 	}
-	must.Get(s.Watermark(t.Context(), consumer, 48*time.Hour))
+	must.Get(whole.Backend(s).Watermark(t.Context(), consumer, 48*time.Hour))
 	exec("UPDATE {consumers} SET watermark = ?, prunable_watermark = ? WHERE consumer_name = ?", ago(2), ago(2), consumer)
 }
 
@@ -54,8 +55,8 @@ func TestOneTransactionPrunesThousandsOfClaims(t *testing.T) {
 			t.Parallel()
 			s, db := drivers.Named(t, name).Store(t, sqlstore.Config{})
 			fillClaims(t, s, "old", 4, 2)
-			deleted, more, err := s.Prune(t.Context(), "old", 5000)
-			_, dialect, _ := s.Database()
+			deleted, more, err := whole.Backend(s).Prune(t.Context(), "old", 5000)
+			_, dialect, _ := whole.SQLOf(s).Database()
 			var left int
 			must.Get(0, db.QueryRowContext(t.Context(), sqltext.Statement(dialect, schema.Names{}, "SELECT COUNT(*) FROM {processed_messages}")).Scan(&left))
 			if deleted != 2000 || more || err != nil || left != 2000 {
@@ -80,7 +81,7 @@ func BenchmarkPruning(b *testing.B) {
 				for b.Loop() {
 					runs++
 					ctx, cancel := context.WithCancel(b.Context())
-					p := &prune.Pruner{Store: s, Consumer: fmt.Sprint("old-", runs), HeadStart: time.Hour, Advance: func(context.Context) (bool, error) { return true, nil }}
+					p := &prune.Pruner{Store: whole.Backend(s), Consumer: fmt.Sprint("old-", runs), HeadStart: time.Hour, Advance: func(context.Context) (bool, error) { return true, nil }}
 					fillClaims(b, s, p.Consumer, 1000, oneIn)
 					w, stop := runWorker(b, s, fmt.Sprint("stock-", runs), sourceOf(b, backlog), worker.Config{Batch: worker.Adaptive})
 					began := time.Now()

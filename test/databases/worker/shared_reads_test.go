@@ -17,16 +17,19 @@ import (
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/operator/lookup"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
 	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/trail"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
-// A switchingStore is a user's wrapper that can switch to an empty database.
+// A switchingStore can switch to an empty database.
 type switchingStore struct {
-	*pgxstore.Store
+	whole.Store[pgx.Tx]
 	switched atomic.Bool
 }
 
@@ -37,10 +40,17 @@ func (s *switchingStore) Claim(ctx context.Context, consumer, id string) (yekbar
 	return s.Store.Claim(ctx, consumer, id)
 }
 
+func (s *switchingStore) Trail() trail.Reader {
+	if s.switched.Load() {
+		return memtest.New().Trail()
+	}
+	return s.Store.Trail()
+}
+
 // All workers have applied a message with the same ID, and look for it at the same moment.
 func TestOnlyTheWorkersThatLostAClaimStop(t *testing.T) {
 	withLoggedStore(t, func(t *testing.T, store *pgxstore.Store, pool *pgxpool.Pool, _ *statementLog) {
-		wrapper := &switchingStore{Store: store}
+		wrapper := &switchingStore{Store: whole.Of(store)}
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
 
@@ -67,7 +77,7 @@ func TestOnlyTheWorkersThatLostAClaimStop(t *testing.T) {
 func TestABadRowOfMinutesFailsOnlyItsWriter(t *testing.T) {
 	withLoggedStore(t, func(t *testing.T, store *pgxstore.Store, pool *pgxpool.Pool, _ *statementLog) {
 		must.Get(pool.Exec(t.Context(), "ALTER TABLE yekbar.worker_minutes ADD CHECK (consumer_name <> 'consumer-1')"))
-		figures, _ := yekbar.Find[storage.MinuteStore](store)
+		figures := whole.Backend(store)
 
 		var writers sync.WaitGroup
 		for n := range 3 {
@@ -106,9 +116,9 @@ func TestASearchReadsTheHeldMessagesOnce(t *testing.T) {
 	withLoggedStore(t, func(t *testing.T, store *pgxstore.Store, _ *pgxpool.Pool, log *statementLog) {
 		for i := range 5 {
 			id := fmt.Sprint("m", i)
-			must.Get(store.Hold(t.Context(), &yekbar.HeldMessage{
+			must.Get(whole.Backend(store).Hold(t.Context(), &yekbar.HeldMessage{
 				Consumer: fmt.Sprint("consumer", i), MessageID: id, State: yekbar.StateDead, Reason: yekbar.ReasonAttempts, Message: *message(id, "{}"),
-			}))
+			}, storage.AnyVersion))
 		}
 		o := must.Get(operate.New(store))
 		o.Thorough = true

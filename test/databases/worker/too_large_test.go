@@ -18,6 +18,8 @@ import (
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -61,10 +63,10 @@ func (s *site) answer(id string, result []byte) error {
 func TestAMessageOfAGigabyteIsRefusedAtOnce(t *testing.T) {
 	huge := yekbar.Message{ID: "m-1", Topic: "orders", Payload: make([]byte, 1<<30+1)}
 	onEachStore(t, func(s *site) {
-		if !s.store.Features().Durable {
+		if whole.SQLOf(s.store) == nil {
 			s.Skip("memory has no limit")
 		}
-		_, err := s.Hold(s.Context(), dead(huge, nil))
+		_, err := s.Hold(s.Context(), dead(huge, nil), storage.AnyVersion)
 		wantTooLarge(s.T, "Hold", err, "bytes, and ")
 		m := huge
 		wantTooLarge(s.T, "Add", s.add("m-2", &m), "bytes, and ")
@@ -111,8 +113,8 @@ func TestALargeDeadLetterIsDiscardedAndRestored(t *testing.T) {
 		for id, raw := range map[string][]byte{"failed": nil, "conflict": slices.Concat([]byte("header\r\n"), payload, []byte("\r\n"))} {
 			h := dead(yekbar.Message{Payload: payload}, raw)
 			h.MessageID = id
-			must.Get(store.Hold(t.Context(), h))
-			if err := errors.Join(store.Discard(t.Context(), consumer, id, by), store.Restore(t.Context(), consumer, id, by)); err != nil {
+			must.Get(whole.Backend(store).Hold(t.Context(), h, storage.AnyVersion))
+			if err := errors.Join(store.Discard(t.Context(), consumer, id, by), whole.Backend(store).Restore(t.Context(), consumer, id, by)); err != nil {
 				t.Errorf("%s: %v", id, err)
 			}
 			var restored bool
@@ -138,11 +140,11 @@ func holdNearThePacket(s *site, _ *sql.DB) {
 		"ID":              dead(yekbar.Message{ID: strings.Repeat("i", packet)}, nil),
 		"payload and raw": dead(yekbar.Message{Payload: zeros(packet * 2 / 3)}, zeros(packet*2/3)),
 	} {
-		_, err := s.Hold(s.Context(), h)
+		_, err := s.Hold(s.Context(), h, storage.AnyVersion)
 		wantTooLarge(s.T, name, err, "max_allowed_packet is 1048576")
 	}
 	fits := zeros(packet - 4<<10)
-	if _, err := s.Hold(s.Context(), dead(yekbar.Message{Payload: fits}, nil)); err != nil {
+	if _, err := s.Hold(s.Context(), dead(yekbar.Message{Payload: fits}, nil), storage.AnyVersion); err != nil {
 		s.Fatal(err)
 	}
 	for h, err := range s.Held(s.Context(), yekbar.HeldFilter{}) {
@@ -225,10 +227,9 @@ func (r *refusing) Publish(context.Context, []*yekbar.Message) error {
 
 func relayNearThePacket(s *site, _ *sql.DB) {
 	must.Get(0, s.add("m-1", several(1, 1)...))
-	store, _ := yekbar.Find[outbox.Backend](s.store)
 	const attempts = 25
 	publisher := &refusing{Publisher: s.broker.Publisher()}
-	relay := must.Get(outbox.NewRelay(store, publisher, outbox.RelayConfig{
+	relay := must.Get(outbox.NewRelay(s.store, publisher, outbox.RelayConfig{
 		MaxAttempts: attempts, Backoff: yekbar.Backoff{Min: 1, Max: 1}, PollMax: 10 * time.Millisecond, Grace: time.Second, Logger: slog.New(slog.DiscardHandler),
 	}))
 	ctx, cancel := context.WithCancel(s.Context())
@@ -238,7 +239,7 @@ func relayNearThePacket(s *site, _ *sql.DB) {
 		for n := int64(1); n <= attempts && !s.Failed(); n++ {
 			s.await(fmt.Sprint("attempt ", n), func() bool { return publisher.calls.Load() >= n })
 		}
-		s.await("a dead message", func() bool { return must.Get(store.OutboxQueue().Stats(ctx)).Dead == 1 })
+		s.await("a dead message", func() bool { return must.Get(s.OutboxQueue().Stats(ctx)).Dead == 1 })
 	}()
 	if err := relay.Run(ctx); err != nil {
 		s.Error(err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
@@ -28,7 +29,7 @@ func failsFor(payloads ...string) yekbar.Handler[any] {
 // hold stores m-1 as a worker of an earlier release does.
 func (s *site) hold(payload string, state yekbar.State, reason string, delay time.Duration) {
 	m := message("m-1", payload)
-	must.Get(s.Hold(s.Context(), &yekbar.HeldMessage{Consumer: consumer, MessageID: m.ID, Message: *m, Fingerprint: m.Fingerprint(), State: state, Reason: reason, Delay: delay}))
+	must.Get(s.Hold(s.Context(), &yekbar.HeldMessage{Consumer: consumer, MessageID: m.ID, Message: *m, Fingerprint: m.Fingerprint(), State: state, Reason: reason, Delay: delay}, storage.AnyVersion))
 }
 
 // meet has two messages with one ID. The first has failed, and the second gets the claim
@@ -66,7 +67,7 @@ func (s *site) correctMeanwhile(h yekbar.Handler[any]) {
 	s.hold("old", yekbar.StateParked, yekbar.ReasonDelayed, 0)
 	s.afterTake = sync.OnceFunc(func() {
 		s.hold("old", yekbar.StateDead, yekbar.ReasonAttempts, 0)
-		must.Get(0, s.Replay(s.Context(), consumer, "m-1", []byte("corrected"), yekbar.Actor{Name: "ada", Reason: "wrong amount"}))
+		must.Get(0, s.Replay(s.Context(), consumer, "m-1", storage.AnyVersion, []byte("corrected"), yekbar.Actor{Name: "ada", Reason: "wrong amount"}))
 	})
 	s.work(h, yekbar.Config{}, worker.Config{})
 	s.await("the end of the parked message", func() bool { return len(s.held()) == 0 })

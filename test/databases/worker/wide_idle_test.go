@@ -17,8 +17,9 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/effect"
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
@@ -85,7 +86,7 @@ func withLoggedStore(t *testing.T, test func(*testing.T, *pgxstore.Store, *pgxpo
 		pool := must.Get(pgxpool.NewWithConfig(t.Context(), config))
 		defer pool.Close()
 		store := pgxstore.New(pool, pgxstore.Config{Links: true})
-		db, _, _ := abilities.Of(store).SQL.Database()
+		db, _, _ := whole.SQLOf(store).Database()
 		defer db.Close() // its goroutine must end with the virtual time
 
 		must.Succeed(t, store.Migrate(t.Context()))
@@ -149,7 +150,7 @@ func TestTheStatementsOfAWideService(t *testing.T) {
 
 		// The new consumer is compared with those that the service doesn't have.
 		for _, name := range []string{"removed", "of another service"} {
-			must.Succeed(t, store.Register(t.Context(), yekbar.Registration{Consumer: name, Subscription: name}))
+			must.Succeed(t, whole.Backend(store).Register(t.Context(), storage.Registration{Consumer: name, Subscription: name}))
 		}
 
 		log.want(t)

@@ -14,7 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/brokersuite"
@@ -212,7 +212,7 @@ func (s *Site) LeaveBacklog() {
 	s.Publish()
 	s.Start()
 	s.await(func() error {
-		stored, _, err := settings.Read(s.Context(), s.store)
+		stored, _, err := whole.Backend(s.store).ReadSettings(s.Context())
 		return errors.Join(err, contains(stored[consumerName].Bookmark, "waiting"))
 	})
 	s.Stop()

@@ -16,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/operator/recovering"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
@@ -35,7 +36,7 @@ type LossLab struct {
 
 // A failingLog is a store whose audit log can be unavailable.
 type failingLog struct {
-	*memstore.Store
+	*memtest.Store
 	down    atomic.Bool
 	refused atomic.Int64
 }
@@ -50,7 +51,7 @@ func (f *failingLog) Record(ctx context.Context, e yekbar.AuditEntry) error {
 
 // NewLossLab returns a lab with an empty database. open returns a new source for each worker.
 func NewLossLab[S broker.Source](t *testing.T, open func(testing.TB) S) *LossLab {
-	return &LossLab{Stop: func() {}, t: t, open: func() broker.Source { return open(t) }, store: &failingLog{Store: memstore.New()}}
+	return &LossLab{Stop: func() {}, t: t, open: func() broker.Source { return open(t) }, store: &failingLog{Store: memtest.New()}}
 }
 
 // Start replaces the worker by a new one.

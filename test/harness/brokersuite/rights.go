@@ -8,7 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 )
 
@@ -35,7 +35,7 @@ func (r Right) messages(batch string) []*yekbar.Message {
 // unhealthy without ending, and afterwards apply each message once. The publisher keeps its rights.
 func (r Right) CheckWorker(t *testing.T, source broker.Source, publisher broker.Publisher) {
 	var handlers sync.RWMutex
-	w := StartWorker(t, source, memstore.New(), yekbar.Config{Scope: yekbar.ScopeGlobal}, func() {
+	w := StartWorker(t, source, memtest.New(), yekbar.Config{Scope: yekbar.ScopeGlobal}, func() {
 		handlers.RLock()
 		defer handlers.RUnlock()
 	})
@@ -85,7 +85,7 @@ func (r Right) CheckWorker(t *testing.T, source broker.Source, publisher broker.
 // CheckRelay takes the right from a relay. The relay must become unhealthy, count no attempt,
 // and afterwards send each message. The source keeps its rights.
 func (r Right) CheckRelay(t *testing.T, publisher broker.Publisher, source broker.Source) {
-	w := StartWorker(t, source, memstore.New(), yekbar.Config{Scope: yekbar.ScopeGlobal}, nil)
+	w := StartWorker(t, source, memtest.New(), yekbar.Config{Scope: yekbar.ScopeGlobal}, nil)
 	relay := StartRelay(t, publisher)
 
 	var sent int64
@@ -111,7 +111,7 @@ func (r Right) CheckStart(t *testing.T, source broker.Source) {
 	r.Take()
 	defer r.Give()
 
-	w := StartWorker(t, source, memstore.New(), yekbar.Config{Scope: yekbar.ScopeGlobal}, nil)
+	w := StartWorker(t, source, memtest.New(), yekbar.Config{Scope: yekbar.ScopeGlobal}, nil)
 	await.True(t, rightsTimeout, "the worker's end", func() bool { return w.Err() != nil })
 }
 

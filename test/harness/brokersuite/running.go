@@ -6,6 +6,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -52,7 +53,7 @@ type RunningWorker struct {
 }
 
 // StartWorker runs a worker whose handler only calls handle, which may be nil.
-func StartWorker(t testing.TB, source broker.Source, store *memstore.Store, c yekbar.Config, handle func()) *RunningWorker {
+func StartWorker(t testing.TB, source broker.Source, store *memtest.Store, c yekbar.Config, handle func()) *RunningWorker {
 	t.Helper()
 	consumer, err := yekbar.NewConsumer("inventory", store, func(context.Context, *memstore.Tx, *yekbar.Message) error {
 		if handle != nil {
@@ -76,7 +77,7 @@ func StartWorker(t testing.TB, source broker.Source, store *memstore.Store, c ye
 type RunningRelay struct {
 	Running
 	*outbox.Relay
-	store *memstore.Store
+	store *memtest.Store
 }
 
 // StartRelay runs a relay for which one failed attempt makes a message dead. It closes the
@@ -85,7 +86,7 @@ func StartRelay(t testing.TB, publisher broker.Publisher) *RunningRelay {
 	t.Helper()
 	t.Cleanup(func() { _ = publisher.Close(context.Background()) })
 
-	r := &RunningRelay{store: memstore.New()}
+	r := &RunningRelay{store: memtest.New()}
 	var err error
 	if r.Relay, err = outbox.NewRelay(r.store, publisher, outbox.RelayConfig{MaxAttempts: 1, Logger: r.Log.Logger()}); err != nil {
 		t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -73,7 +74,7 @@ func (l lentDatabase) wantUnused() {
 	}
 
 	entry := yekbar.AuditEntry{By: yekbar.Actor{Name: "test", Reason: "test"}, Action: "rewind", Consumer: "stock"}
-	must.Succeed(l, store.Record(l.Context(), entry))
+	must.Succeed(l, whole.Backend(store).Record(l.Context(), entry))
 	if got := l.value("SELECT SUM(id) FROM {audit_log}"); got != "1" {
 		l.Errorf("the IDs in the audit log add up to %s, want one entry with the ID 1", got)
 	}

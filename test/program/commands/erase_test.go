@@ -15,6 +15,9 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
 	"github.com/yekbar-go/yekbar/internal/catalog/tables"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -47,10 +50,10 @@ type customers struct {
 
 func (c customers) eraseOne() {
 	const ann, bob = "ann@example.com", "bob@example.com"
-	c.ok(nil, c.store.Register(c.t.Context(), yekbar.Registration{Consumer: "former"}))
+	c.ok(nil, whole.Backend(c.store).Register(c.t.Context(), storage.Registration{Consumer: "former"}))
 	c.plant("a", ann)
 	c.plant("b", bob)
-	c.ok(nil, c.store.Register(c.t.Context(), yekbar.Registration{Consumer: "inventory", FormerNames: []string{"former"}}))
+	c.ok(nil, whole.Backend(c.store).Register(c.t.Context(), storage.Registration{Consumer: "inventory", FormerNames: []string{"former"}}))
 	everywhere := c.search(bob)
 	want := func(address string, columns ...string) {
 		c.t.Helper()
@@ -153,26 +156,26 @@ func (c customers) plant(who, address string) {
 	message := func(id string) *yekbar.Message { return personal("/"+who, who+"-"+id, address) }
 	key := func(id string) string { return "/" + who + " " + who + "-" + id }
 	for _, id := range []string{"dead", "discarded", "forgotten", "corrected", "effect"} {
-		c.ok(s.Hold(ctx, &yekbar.HeldMessage{Consumer: name, MessageID: key(id), State: yekbar.StateDead, Reason: yekbar.ReasonPermanent,
-			Message: *message(id), Raw: data, Errors: []string{address}}))
+		c.ok(whole.Backend(s).Hold(ctx, &yekbar.HeldMessage{Consumer: name, MessageID: key(id), State: yekbar.StateDead, Reason: yekbar.ReasonPermanent,
+			Message: *message(id), Raw: data, Errors: []string{address}}, storage.AnyVersion))
 	}
 	c.ok(nil, errors.Join(s.Discard(ctx, name, key("discarded"), by), s.Forget(ctx, name, key("forgotten"), by),
-		s.Replay(ctx, name, key("corrected"), data, by), s.EffectDone(ctx, name, key("effect"), data, by)))
+		s.Replay(ctx, name, key("corrected"), data, by), whole.Backend(s).EffectDone(ctx, name, key("effect"), storage.AnyVersion, data, by)))
 	c.ok(s.Attempt(ctx, []yekbar.Claim{{Consumer: name, MessageID: key("corrected"), FromParked: true}}, func(context.Context, *sql.Tx, []int) error { return nil }))
-	c.ok(s.AddFailure(ctx, name, key("failing"), address))
+	c.ok(whole.Backend(s).AddFailure(ctx, name, key("failing"), address))
 
 	c.ok(c.consumer(name).Process(ctx, personal("/"+who, "same", address)))
 	_, conflict := c.consumer(name).Process(ctx, personal("/"+who, "same", "another"))
-	c.ok(s.Hold(ctx, &yekbar.HeldMessage{Consumer: name, MessageID: yekbar.HeldID(data), State: yekbar.StateDead, Reason: yekbar.ReasonConflict,
-		Raw: data, Errors: []string{conflict.Error()}})) // without Message.ID, as with Config.ID
+	c.ok(whole.Backend(s).Hold(ctx, &yekbar.HeldMessage{Consumer: name, MessageID: messageids.Held(data), State: yekbar.StateDead, Reason: yekbar.ReasonConflict,
+		Raw: data, Errors: []string{conflict.Error()}}, storage.AnyVersion)) // without Message.ID, as with Config.ID
 
 	box, err := outbox.New(s, outbox.Config{})
 	c.ok(nil, err)
 	c.ok(nil, s.InTx(ctx, func(ctx context.Context, tx *sql.Tx) error {
 		return box.Add(ctx, tx, message("sent"), message("refused"), message("waiting"), message("unwanted"))
 	}))
-	last, err := s.OutboxQueue().(outbox.BacklogQueue).LastPosition(ctx)
-	c.ok(nil, errors.Join(err, s.OutboxQueue().(outbox.OperatorQueue).Discard(ctx, last, by)))
+	last, err := whole.Backend(s).OutboxQueue().LastPosition(ctx)
+	c.ok(nil, errors.Join(err, whole.Backend(s).OutboxQueue().Discard(ctx, last, storage.AnyVersion, by)))
 	queues, err := sqlbroker.New(c.db, c.dialect, sqlbroker.Config{})
 	c.ok(nil, err)
 	publisher, err := sqlbroker.NewPublisher(queues, sqlbroker.PublisherConfig{})

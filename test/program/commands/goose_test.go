@@ -8,6 +8,7 @@ import (
 
 	"github.com/pressly/goose/v3"
 
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 )
@@ -46,7 +47,7 @@ func TestMigrationsGoThroughGoose(t *testing.T) {
 		if _, err := tool.DownTo(t.Context(), 0); err == nil || !strings.Contains(err.Error(), "print this file with --force") {
 			t.Errorf("going down without --force: %v", err)
 		}
-		if have, _, err := store.SchemaVersion(t.Context()); have != 3 {
+		if have, _, err := whole.SQLOf(store).SchemaVersion(t.Context()); have != 3 {
 			t.Errorf("the tables have version %d, want 3: without --force no claims are dropped; %v", have, err)
 		}
 		if _, err := tool.Up(t.Context()); err != nil {

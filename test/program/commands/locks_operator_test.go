@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 )
@@ -31,7 +33,7 @@ func TestOperatorsAreToldWhoBlocksThem(t *testing.T) {
 			if err := o.store.Migrate(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			if err := o.store.Register(t.Context(), yekbar.Registration{Consumer: "inventory"}); err != nil {
+			if err := whole.Backend(o.store).Register(t.Context(), storage.Registration{Consumer: "inventory"}); err != nil {
 				t.Fatal(err)
 			}
 			o.hold("m-1", yekbar.StateDead, yekbar.ReasonAttempts)

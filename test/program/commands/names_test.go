@@ -10,6 +10,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -42,9 +44,9 @@ func (c customers) useNames() {
 	}
 	for key, m := range map[string]*yekbar.Message{"orders|/shop 1": personal("/shop", "1", ann), "own": personal("/shop", "2", ann)} {
 		c.send(m)
-		c.ok(c.store.Hold(ctx, &yekbar.HeldMessage{Consumer: "inventory", MessageID: key, State: yekbar.StateDead, Reason: yekbar.ReasonPermanent,
-			Message: *m, Fingerprint: m.Fingerprint()}))
-		c.ok(c.store.AddFailure(ctx, "inventory", key, ann))
+		c.ok(whole.Backend(c.store).Hold(ctx, &yekbar.HeldMessage{Consumer: "inventory", MessageID: key, State: yekbar.StateDead, Reason: yekbar.ReasonPermanent,
+			Message: *m, Fingerprint: m.Fingerprint()}, storage.AnyVersion))
+		c.ok(whole.Backend(c.store).AddFailure(ctx, "inventory", key, ann))
 		c.ok(c.consumer("billing").Process(ctx, m))
 		erase(key)
 	}
@@ -78,7 +80,7 @@ func (c customers) send(m *yekbar.Message) int64 {
 	box, err := outbox.New(c.store, outbox.Config{})
 	c.ok(nil, err)
 	c.ok(nil, c.store.InTx(ctx, func(ctx context.Context, tx *sql.Tx) error { return box.Add(ctx, tx, m) }))
-	position, err := c.store.OutboxQueue().(outbox.BacklogQueue).LastPosition(ctx)
+	position, err := whole.Backend(c.store).OutboxQueue().LastPosition(ctx)
 	c.ok(nil, err)
 	return position
 }

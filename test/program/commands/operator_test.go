@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -116,7 +118,7 @@ func (o *installation) hold(id string, state yekbar.State, reason string) {
 	o.t.Helper()
 	m := yekbar.Message{ID: id, Topic: "orders", OrderingKey: "sku-1", Payload: []byte("payload of " + id)}
 	h := &yekbar.HeldMessage{Consumer: "inventory", MessageID: id, State: state, Reason: reason, Message: m, Fingerprint: m.Fingerprint(), Attempts: 1, Errors: []string{"why"}, Delay: time.Hour}
-	if _, err := o.store.Hold(o.t.Context(), h); err != nil {
+	if _, err := whole.Backend(o.store).Hold(o.t.Context(), h, storage.AnyVersion); err != nil {
 		o.t.Fatal(err)
 	}
 }
@@ -166,7 +168,7 @@ func TestOperators(t *testing.T) {
 			o.call(4, "run yekbar migrate", "status")
 			o.call(1, "yekbar migrate", "doctor")
 			o.call(0, "version", "migrate")
-			if err := o.store.Register(t.Context(), yekbar.Registration{Consumer: "inventory", Subscription: "nats ORDERS/inventory"}); err != nil {
+			if err := whole.Backend(o.store).Register(t.Context(), storage.Registration{Consumer: "inventory", Subscription: "nats ORDERS/inventory"}); err != nil {
 				t.Fatal(err)
 			}
 			o.changes()
@@ -212,7 +214,7 @@ func (o *installation) changes() {
 	if got := strings.Join(actions, " "); got != "prune resume pause forget replay replay replay discard due replay" {
 		o.t.Errorf("the audit log has %s", got)
 	}
-	due, err := o.store.TakeDue(o.t.Context(), "inventory", 10, time.Minute)
+	due, err := whole.Backend(o.store).TakeDue(o.t.Context(), "inventory", 10, time.Minute)
 	if err != nil || len(due) != 5 {
 		o.t.Errorf("%d messages are due, want m-0, m-1, m-3, m-4 and p-1: %v", len(due), err)
 	}

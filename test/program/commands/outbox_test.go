@@ -11,6 +11,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -64,7 +65,7 @@ func (o *installation) sends(on databaseServer) {
 	relay := subprocess.Launch(o.t, exec.Command(o.program, args...))
 	deadline := time.Now().Add(time.Minute)
 	for {
-		s, err := o.store.OutboxQueue().Stats(ctx)
+		s, err := whole.Backend(o.store).OutboxQueue().Stats(ctx)
 		if err != nil {
 			o.t.Fatal(err)
 		}

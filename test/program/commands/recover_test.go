@@ -22,7 +22,9 @@ import (
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
 	"github.com/yekbar-go/yekbar/internal/probe/release"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/test/harness/subprocess"
@@ -110,7 +112,7 @@ func (s *till) order() {
 
 func (s *till) awaitUnknown(n int64) {
 	await.Success(s.t, func() error {
-		c, err := s.store.CountHeld(s.t.Context(), "charge")
+		c, err := whole.Backend(s.store).CountHeld(s.t.Context(), "charge")
 		if err == nil && (c.Parked > 0 || c.Reasons[yekbar.ReasonUnknown] != n) {
 			err = fmt.Errorf("the charges are held as %v, want %d unknown ones", c.Reasons, n)
 		}
@@ -126,7 +128,7 @@ func (s *till) loseAndRecover(args []string) {
 	stop := s.start()
 	s.order()
 	stop() // saves the positions
-	must.Succeed(s.t, s.store.MigrateTo(ctx, 6))
+	must.Succeed(s.t, whole.SQLOf(s.store).MigrateTo(ctx, 6))
 	backup := servers.Dump(s.t, s.url)
 	must.Succeed(s.t, s.store.Migrate(ctx))
 	stop = s.start()
@@ -186,14 +188,14 @@ func TestRecoverBringsBackWhatWasAcknowledgedOutOfOrder(t *testing.T) {
 				b := kind.setUp(t, s.installation)
 				source, err := b.open(ctx)
 				must.Succeed(s.t, err)
-				must.Succeed(s.t, s.store.Register(ctx, yekbar.Registration{Consumer: "inventory", Subscription: source.Capabilities().Subscription}))
+				must.Succeed(s.t, whole.Backend(s.store).Register(ctx, storage.Registration{Consumer: "inventory", Subscription: source.Capabilities().Subscription}))
 				for _, id := range []string{"waits", "lost"} {
 					must.Succeed(s.t, b.publisher.Publish(ctx, []*yekbar.Message{{Topic: b.topic, ID: id, Payload: []byte(id)}}))
 				}
 				waiting, err := source.Receive(ctx, 1)
 				must.Succeed(s.t, err)
 				if command[0] == "rewind" || kind.name == "SQL" { // otherwise recover needs no position
-					must.Succeed(s.t, s.store.SavePositions(ctx, "inventory", s.positions(source)))
+					must.Succeed(s.t, whole.Backend(s.store).SavePositions(ctx, "inventory", s.positions(source)))
 				}
 				takeAll(t, source, 1)
 				must.Succeed(s.t, waiting[0].Nack(ctx, 0), source.Close(ctx))
@@ -227,7 +229,7 @@ func TestRecoverCompletesARewindOfJetStream(t *testing.T) {
 	must.Succeed(s.t, b.publisher.Publish(ctx, []*yekbar.Message{{Topic: b.topic, ID: "1", Payload: []byte("kept")}, {Topic: b.topic, ID: "2", Payload: []byte("lost")}}))
 	takeAll(t, source, 2)
 	saved := map[string]string{b.topic: "2"}
-	must.Succeed(s.t, source.Close(ctx), s.store.SavePositions(ctx, "inventory", saved))
+	must.Succeed(s.t, source.Close(ctx), whole.Backend(s.store).SavePositions(ctx, "inventory", saved))
 
 	nc, err := natsbroker.Connect(servers.NATS(t))
 	must.Succeed(s.t, err)
@@ -258,16 +260,16 @@ func TestPauseAllTakesTheLanesFromRelays(t *testing.T) {
 			o := server.install(t)
 			wantLanes := func(n int) {
 				t.Helper()
-				if got, err := o.store.OutboxQueue().Lease(t.Context(), "relay", nil, time.Hour); err != nil || len(got.Lanes) != n {
+				if got, err := whole.Backend(o.store).OutboxQueue().Lease(t.Context(), "relay", nil, time.Hour); err != nil || len(got.Lanes) != n {
 					t.Errorf("the relay has %d lanes, want %d: %v", len(got.Lanes), n, err)
 				}
 			}
 			o.call(0, "", "migrate")
-			wantLanes(outbox.Lanes)
+			wantLanes(outboxtable.Lanes)
 			o.call(0, "paused", "pause", "--all", "--reason", "copy")
 			wantLanes(0)
 			o.call(0, "ended", "resume", "--all", "--reason", "copy")
-			wantLanes(outbox.Lanes)
+			wantLanes(outboxtable.Lanes)
 		})
 	}
 }

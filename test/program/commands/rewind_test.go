@@ -21,6 +21,8 @@ import (
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
 	"github.com/yekbar-go/yekbar/broker/sqsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -134,7 +136,7 @@ func (o *installation) rewind(b rewindable) {
 	}
 	source, err := b.open(ctx)
 	fatal(err)
-	fatal(o.store.Register(ctx, yekbar.Registration{Consumer: "inventory", Subscription: source.Capabilities().Subscription}))
+	fatal(whole.Backend(o.store).Register(ctx, storage.Registration{Consumer: "inventory", Subscription: source.Capabilities().Subscription}))
 	var ms []*yekbar.Message
 	for i := range 5 {
 		ms = append(ms, &yekbar.Message{Topic: b.topic, ID: "m-" + strconv.Itoa(i), Payload: []byte(strconv.Itoa(i))})
@@ -153,7 +155,7 @@ func (o *installation) rewind(b rewindable) {
 	for partition, position := range restored {
 		o.call(2, "no claim of an applied message", append(args, "--to", partition+"="+position)...)
 	}
-	fatal(o.store.SavePositions(ctx, "inventory", restored))
+	fatal(whole.Backend(o.store).SavePositions(ctx, "inventory", restored))
 	_, err = o.store.Attempt(ctx, []yekbar.Claim{{Consumer: "inventory", MessageID: "m-0"}, {Consumer: "inventory", MessageID: "m-1"}}, func(context.Context, *sql.Tx, []int) error { return nil })
 	fatal(err)
 	o.call(1, "the database was restored to an earlier moment", "doctor", "--json", "--broker", b.url)

@@ -13,6 +13,8 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/proxy"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 )
@@ -62,7 +64,7 @@ func TestCommandsEndIfTheDatabaseGoesSilent(t *testing.T) {
 
 func (o *installation) holdOneDeadMessage() {
 	must.Succeed(o.t, o.store.Migrate(o.t.Context()))
-	must.Succeed(o.t, o.store.Register(o.t.Context(), yekbar.Registration{Consumer: "inventory"}))
+	must.Succeed(o.t, whole.Backend(o.store).Register(o.t.Context(), storage.Registration{Consumer: "inventory"}))
 	o.hold("m-1", yekbar.StateDead, yekbar.ReasonAttempts)
 }
 

@@ -11,7 +11,9 @@ import (
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/records/survey"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -30,9 +32,9 @@ type backlog struct {
 
 func newBacklog(t testing.TB, store *sqlstore.Store) backlog {
 	f := &filler{TB: t, store: store, now: time.Now().Truncate(time.Second)}
-	f.db, f.dialect, f.names = store.Database()
+	f.db, f.dialect, f.names = whole.SQLOf(store).Database()
 	f.numbers()
-	must.Succeed(f, store.Register(t.Context(), yekbar.Registration{Consumer: "inventory", Subscription: "orders"}))
+	must.Succeed(f, whole.Backend(store).Register(t.Context(), storage.Registration{Consumer: "inventory", Subscription: "orders"}))
 	op, err := operate.New(store)
 	must.Succeed(f, err)
 	return backlog{f, op}
@@ -79,7 +81,7 @@ type reading struct {
 }
 
 func (b backlog) readings() []reading {
-	ctx, counter := b.Context(), survey.NewCounter(b.store, "inventory")
+	ctx, counter := b.Context(), survey.NewCounter(whole.Backend(b.store), "inventory")
 	return []reading{
 		{"status", func() {
 			_, err := b.op.Status(ctx, operate.StatusOptions{Outbox: true})

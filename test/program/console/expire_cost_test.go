@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -50,7 +51,7 @@ func TestAStepOfAnExpiryHasTheSameCostAtAnySize(t *testing.T) {
 	b.exec("ANALYZE")
 
 	step := erasure.Step{Consumer: "inventory", Age: time.Hour, Limit: 100, DryRun: true}
-	expired, err := store.Eraser().ExpireDead(t.Context(), step)
+	expired, err := whole.Backend(store).Eraser().ExpireDead(t.Context(), step)
 	must.Succeed(t, err)
 	if len(expired) != step.Limit || !strings.Contains(last.SQL, schema.HeldMessages) {
 		t.Fatalf("%d messages have expired, want %d; the last statement was %s", len(expired), step.Limit, last.SQL)

@@ -12,7 +12,9 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
@@ -48,12 +50,12 @@ const fillChunk = 10_000
 func fillTables(t testing.TB, store *sqlstore.Store, n tableSizes) {
 	t.Helper()
 	f := &filler{TB: t, store: store, now: time.Now().Truncate(time.Second)}
-	f.db, f.dialect, f.names = store.Database()
+	f.db, f.dialect, f.names = whole.SQLOf(store).Database()
 	f.numbers()
 	for i := range 10 {
-		must.Succeed(f, store.Register(t.Context(), yekbar.Registration{Consumer: filledConsumer(i), Subscription: "orders"}))
+		must.Succeed(f, whole.Backend(store).Register(t.Context(), storage.Registration{Consumer: filledConsumer(i), Subscription: "orders"}))
 	}
-	must.Succeed(f, store.Register(t.Context(), yekbar.Registration{Consumer: "charge", Subscription: effect.Subscription}))
+	must.Succeed(f, whole.Backend(store).Register(t.Context(), storage.Registration{Consumer: "charge", Subscription: effect.Subscription}))
 
 	// Half of the claims are those of "inventory". They come from five sources.
 	f.insert(n.claims, schema.ProcessedMessages,
@@ -122,7 +124,7 @@ func (f *filler) audit(n tableSizes) {
 	for range 10 {
 		h.Errors = append(h.Errors, `yekbar: consumer "inventory": message "discarded": reserve the stock of order 7: warehouse abc has no article "B-7" (SQLSTATE 23503)`)
 	}
-	_, err := f.store.Hold(f.Context(), h)
+	_, err := whole.Backend(f.store).Hold(f.Context(), h, storage.AnyVersion)
 	must.Succeed(f, err)
 	must.Succeed(f, f.store.Discard(f.Context(), h.Consumer, h.MessageID, yekbar.Actor{Name: "ada", Reason: "a test"}))
 	var detail []byte

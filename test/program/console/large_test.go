@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/console"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -131,7 +132,7 @@ func TestNoPageScansTheClaims(t *testing.T) {
 	if n := mostClaimsRead(t, store, db, largePages...); n > claims/20 {
 		t.Errorf("a page has read %d of %d claims", n, claims)
 	}
-	if n := mostClaimsRead(t, claimScanner{store}, db, largePages[0]); n <= claims/20 {
+	if n := mostClaimsRead(t, claimScanner{whole.Of(store)}, db, largePages[0]); n <= claims/20 {
 		t.Errorf("a store that scans the claims has read only %d of %d", n, claims)
 	}
 }
@@ -151,7 +152,7 @@ func mostClaimsRead(t testing.TB, store any, db *sql.DB, pages ...[2]string) (mo
 }
 
 // A claimScanner is a wrong store: for the list of consumers it reads the claims of one.
-type claimScanner struct{ *sqlstore.Store }
+type claimScanner struct{ whole.Store[*sql.Tx] }
 
 func (s claimScanner) ListConsumers(ctx context.Context) ([]yekbar.ConsumerStatus, error) {
 	if _, err := s.LastApplied(ctx, "consumer-1"); err != nil {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
@@ -96,7 +97,7 @@ func TestLinksOnPostgreSQL(t *testing.T) {
 	t.Parallel()
 	url, counter, ctx := servers.PostgreSQL(t), new(trips.Counter), t.Context()
 	off, on := countedSenders(t, url, false, counter), countedSenders(t, url, true, counter)
-	reader := sqlstore.New(drivers.Named(t, "pgx").Open(t, url, false), sqlstore.PostgreSQL, sqlstore.Config{}).Trail()
+	reader := whole.Backend(sqlstore.New(drivers.Named(t, "pgx").Open(t, url, false), sqlstore.PostgreSQL, sqlstore.Config{})).Trail()
 	n := 0
 	tripsOf := func(sender linkSender, does string) (trips int64) {
 		for range 2 { // the first one prepares statements
@@ -168,7 +169,7 @@ func TestCheckSaysWhatLinksLack(t *testing.T) {
 		}
 		exec(err.Error()[strings.Index(err.Error(), "GRANT"):])
 		linksMust(t, on.Check(ctx))
-		_, err = on.Trail().PruneLinks(ctx, 1)
+		_, err = whole.Backend(on).Trail().PruneLinks(ctx, 1)
 		linksMust(t, err)
 	})
 }

@@ -7,6 +7,8 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -70,7 +72,7 @@ func (b backlog) fillDead(n int) {
 
 // fillEffects inserts unknown calls of the effect "charge".
 func (b backlog) fillEffects(n int) {
-	must.Succeed(b, b.store.Register(b.Context(), yekbar.Registration{Consumer: "charge", Subscription: effect.Subscription}))
+	must.Succeed(b, whole.Backend(b.store).Register(b.Context(), storage.Registration{Consumer: "charge", Subscription: effect.Subscription}))
 	b.holdDistinct(n, "charge", yekbar.StateDead, yekbar.ReasonUnknown)
 	b.insert(n, schema.EffectCalls, "consumer_name", "'charge'", "message_id", "CONCAT('dead-', i)", "calls", "1", "begun_at", b.ago("900"), "called_at", b.ago("900"))
 }

@@ -30,6 +30,7 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/records/errortext"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 	"github.com/yekbar-go/yekbar/outbox"
@@ -86,7 +87,7 @@ func onlyError[T any](_ T, err error) error { return err }
 func newFaultySite(t *testing.T, d drivers.Driver) (*site, *sqlstore.Store) {
 	s := &site{T: t, driver: d, url: d.URL(t)}
 	store := s.connect(s.url)
-	s.store = store
+	s.store = whole.Backend(store)
 	must.Succeed(s, store.Migrate(t.Context()))
 	for _, statement := range faultyTables {
 		must.Succeed(s, onlyError(s.db.ExecContext(t.Context(), statement)))
@@ -116,7 +117,7 @@ func makeMistakes[Tx any](s *site, store yekbar.Store[Tx], bind func(context.Con
 	publisher, err := natsbroker.OpenPublisher(running, servers.NATS(s))
 	must.Succeed(s, err)
 	defer func() { _ = publisher.Close(s.Context()) }()
-	relay, err := outbox.NewRelay(store.(outbox.Backend), publisher, outbox.RelayConfig{Backoff: never, Release: config.Release, Logger: config.Logger})
+	relay, err := outbox.NewRelay(store, publisher, outbox.RelayConfig{Backoff: never, Release: config.Release, Logger: config.Logger})
 	must.Succeed(s, err)
 	charges, err := effect.New("charge", store, (&effect.HTTP{URL: provider.URL}).Do, nil, effect.Config{})
 	must.Succeed(s, err)

@@ -18,7 +18,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/webform"
 	"github.com/yekbar-go/yekbar/internal/records/errortext"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -267,7 +267,7 @@ func (s *site) rows() (all []string) {
 			e.Detail = nil
 			add("audit", *e, detail)
 		}
-		for r, err := range s.store.OutboxQueue().(outbox.OperatorQueue).Rows(ctx, outbox.Filter{}) {
+		for r, err := range s.store.OutboxQueue().Rows(ctx, outboxtable.Filter{}) {
 			must.Succeed(s, err)
 			add("outbox", r.Position, r.State, r.Message, r.Errors)
 		}

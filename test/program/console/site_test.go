@@ -15,9 +15,12 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/console"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/webform"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
@@ -28,13 +31,7 @@ import (
 // A site is a store with held messages of each kind, and a console that needs no browser.
 type site struct {
 	*testing.T
-	store interface {
-		yekbar.OperatorStore
-		Register(context.Context, yekbar.Registration) error
-		Hold(context.Context, *yekbar.HeldMessage) (bool, error)
-		BeginCall(context.Context, string, string, time.Duration) (storage.EffectCalls, bool, error)
-		OutboxQueue() outbox.Queue
-	}
+	store   storage.Backend
 	add     func(*yekbar.Message) error // to the outbox
 	handler http.Handler
 
@@ -57,14 +54,15 @@ func newSite(t *testing.T, d drivers.Driver) *site {
 	}
 	store := s.connect(s.url)
 	must.Succeed(s, store.Migrate(t.Context()))
-	s.store, s.add = store, outboxAdder[*sql.Tx](s, store)
+	s.store = whole.Backend(store)
+	s.add = outboxAdder[*sql.Tx](s, store)
 	s.seed()
 	s.serve(store)
 	return s
 }
 
 func newMemorySite(t *testing.T) *site {
-	store := memstore.New()
+	store := memtest.New()
 	s := &site{T: t, store: store}
 	s.add = outboxAdder[*memstore.Tx](s, store)
 	s.seed()
@@ -93,11 +91,7 @@ func (s *site) withPgxstore() *site {
 	return s
 }
 
-func outboxAdder[Tx any](s *site, store interface {
-	yekbar.Store[Tx]
-	InTx(context.Context, func(context.Context, Tx) error) error
-},
-) func(*yekbar.Message) error {
+func outboxAdder[Tx any](s *site, store yekbar.Store[Tx]) func(*yekbar.Message) error {
 	box, err := outbox.New(store, outbox.Config{})
 	must.Succeed(s, err)
 	return func(m *yekbar.Message) error {
@@ -118,8 +112,8 @@ func (s *site) serve(store any) {
 }
 
 func (s *site) seed() {
-	must.Succeed(s, s.store.Register(s.Context(), yekbar.Registration{Consumer: "inventory", Subscription: "orders"}))
-	must.Succeed(s, s.store.Register(s.Context(), yekbar.Registration{Consumer: "charge", Subscription: effect.Subscription}))
+	must.Succeed(s, s.store.Register(s.Context(), storage.Registration{Consumer: "inventory", Subscription: "orders"}))
+	must.Succeed(s, s.store.Register(s.Context(), storage.Registration{Consumer: "charge", Subscription: effect.Subscription}))
 	for i := range 14 {
 		s.hold("inventory", fmt.Sprint("sku-", i), yekbar.ReasonAttempts, fmt.Sprintf("no article %d", i))
 	}
@@ -133,7 +127,7 @@ func (s *site) seed() {
 	for i := range 4 {
 		id := fmt.Sprint("call-", i)
 		s.hold("charge", id, yekbar.ReasonPlanned, "")
-		_, _, err := s.store.BeginCall(s.Context(), "charge", id, 0)
+		_, _, err := s.store.BeginCall(s.Context(), "charge", id, storage.AnyVersion, 0)
 		must.Succeed(s, err)
 		s.hold("charge", id, yekbar.ReasonUnknown, "connection reset by peer")
 	}
@@ -151,7 +145,7 @@ func (s *site) hold(consumer, id, reason, failure string) {
 	if reason == yekbar.ReasonDelayed || reason == yekbar.ReasonPlanned {
 		h.State, h.Delay = yekbar.StateParked, time.Hour
 	}
-	_, err := s.store.Hold(s.Context(), h)
+	_, err := s.store.Hold(s.Context(), h, storage.AnyVersion)
 	must.Succeed(s, err)
 }
 
@@ -164,11 +158,11 @@ func (s *site) undeliverable(failure string, messages ...yekbar.Message) {
 	q := s.store.OutboxQueue()
 	leases, err := q.Lease(s.Context(), "relay", nil, time.Minute)
 	must.Succeed(s, err)
-	var all []outbox.Settled
-	for r, err := range q.(outbox.OperatorQueue).Rows(s.Context(), outbox.Filter{State: outbox.Waiting}) {
+	var all []outboxtable.Settled
+	for r, err := range q.Rows(s.Context(), outboxtable.Filter{State: outboxtable.Waiting}) {
 		must.Succeed(s, err)
-		r.Lane = leases.Lanes[outbox.LaneOf(&r.Message)]
-		all = append(all, outbox.Settled{Row: r, Dead: true, Err: failure})
+		r.Lane = leases.Lanes[outboxtable.LaneOf(&r.Message)]
+		all = append(all, outboxtable.Settled{Row: r, Dead: true, Err: failure})
 	}
 	_, err = q.Settle(s.Context(), all, false)
 	must.Succeed(s, err)

@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/lookup"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -50,7 +51,7 @@ func BenchmarkStory(b *testing.B) {
 }
 
 func fillForStories(b *testing.B, store *sqlstore.Store) {
-	db, d, names := store.Database()
+	db, d, names := whole.SQLOf(store).Database()
 	// exec replaces {n} by the numbers from 100,000 to 199,999, and [a, b] by both in one text.
 	exec := func(text string) {
 		numbers := "(SELECT 100000 + a.i + 10 * b.i + 100 * c.i + 1000 * d.i + 10000 * e.i AS n FROM digits a, digits b, digits c, digits d, digits e) n"

@@ -15,6 +15,8 @@ import (
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
@@ -81,13 +83,13 @@ func (s *pharmacy) publish(topic, id string, units int) {
 // crashOn parks a message, with the records that killed processes leave behind.
 func (s *pharmacy) crashOn(id string) {
 	m := prescription("orders", id, 1)
-	_, err := s.store.Hold(s.Context(), &yekbar.HeldMessage{
+	_, err := whole.Backend(s.store).Hold(s.Context(), &yekbar.HeldMessage{
 		Consumer: "orders", MessageID: id, Message: *m, Fingerprint: m.Fingerprint(), State: yekbar.StateParked, Reason: yekbar.ReasonDelayed,
-	})
+	}, storage.AnyVersion)
 	must.Succeed(s, err)
 
 	await.True(s, time.Minute, "three crashes are recorded", func() bool {
-		attempts, err := s.store.Start(s.Context(), "orders", id, time.Millisecond)
+		attempts, err := whole.Backend(s.store).Start(s.Context(), "orders", id, time.Millisecond)
 		must.Succeed(s, err)
 		return attempts.Crashed >= 3
 	})
@@ -149,8 +151,8 @@ func (s *pharmacy) awaitTroubles(dead int64) {
 	must.Succeed(s, err)
 
 	await.Success(s, func() error {
-		held, heldErr := s.store.CountHeld(s.Context(), "orders")
-		sent, sentErr := s.store.OutboxQueue().Stats(s.Context())
+		held, heldErr := whole.Backend(s.store).CountHeld(s.Context(), "orders")
+		sent, sentErr := whole.Backend(s.store).OutboxQueue().Stats(s.Context())
 		billing, billingErr := op.Known(s.Context(), "billing")
 		if held.Dead != dead || sent.Dead != 2 || billing.SelfPausedAt.IsZero() {
 			return errors.Join(fmt.Errorf("orders has %+v, the outbox %+v, billing %+v", held, sent, billing), heldErr, sentErr, billingErr)

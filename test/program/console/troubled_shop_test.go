@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -23,7 +24,7 @@ import (
 // runTroubledShop runs real workers until each page has something to show, with long texts among it.
 func runTroubledShop(t *testing.T, store *sqlstore.Store) {
 	t.Helper()
-	must.Succeed(t, store.SaveMinutes(t.Context(), earlierMinutes()))
+	must.Succeed(t, whole.Backend(store).SaveMinutes(t.Context(), earlierMinutes()))
 	b := membroker.New(membroker.Config{Capabilities: membroker.Typical(), Topics: []string{"orders"}})
 	out, err := outbox.New(store, outbox.Config{})
 	must.Succeed(t, err)
@@ -76,9 +77,9 @@ func runTroubledShop(t *testing.T, store *sqlstore.Store) {
 		must.Succeed(t, <-ended)
 	}()
 	await.Success(t, func() error {
-		held, heldErr := store.CountHeld(running, "inventory")
-		unknown, unknownErr := store.CountHeld(running, "charge-card")
-		sent, sentErr := store.OutboxQueue().Stats(running)
+		held, heldErr := whole.Backend(store).CountHeld(running, "inventory")
+		unknown, unknownErr := whole.Backend(store).CountHeld(running, "charge-card")
+		sent, sentErr := whole.Backend(store).OutboxQueue().Stats(running)
 		if held.Dead != 23 || held.Parked != 1 || unknown.Dead != 1 || sent.Dead != 1 {
 			return errors.Join(fmt.Errorf("inventory has %+v, charge-card %+v, the outbox %+v", held, unknown, sent), heldErr, unknownErr, sentErr)
 		}

@@ -12,6 +12,9 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -60,10 +63,10 @@ func (b backlog) want(n float64, after string) {
 
 func (b backlog) hold(consumer, key string, state yekbar.State, delay time.Duration) {
 	reason := map[yekbar.State]string{yekbar.StateParked: yekbar.ReasonDelayed, yekbar.StateDead: yekbar.ReasonPermanent}[state]
-	must.Get(b.store.Hold(b.Context(), &yekbar.HeldMessage{
+	must.Get(whole.Backend(b.store).Hold(b.Context(), &yekbar.HeldMessage{
 		Consumer: consumer, MessageID: servers.UniqueName("m"), State: state, Reason: reason,
 		Delay: delay, Ordered: key != "", Message: yekbar.Message{OrderingKey: key},
-	}))
+	}, storage.AnyVersion))
 }
 
 func (b backlog) table(name string) string {
@@ -89,7 +92,7 @@ func TestTheScalingQueryCountsHeldMessagesThatCanRun(t *testing.T) {
 
 		b.hold("charge", "", yekbar.StateParked, 0)
 		b.want(1, "a call of an effect whose worker has never run")
-		must.Get(b.store.TakeDue(b.Context(), "charge", 1, time.Hour))
+		must.Get(whole.Backend(b.store).TakeDue(b.Context(), "charge", 1, time.Hour))
 		b.want(0, "the call is leased")
 
 		b.passTime(schema.HeldMessages)
@@ -101,7 +104,7 @@ func TestTheScalingQueryCountsHeldMessagesThatCanRun(t *testing.T) {
 
 func TestTheScalingQueryCountsTheOutbox(t *testing.T) {
 	withEachBacklog(t, func(b backlog) {
-		ctx, queue := b.Context(), b.store.OutboxQueue()
+		ctx, queue := b.Context(), whole.Backend(b.store).OutboxQueue()
 		add := func(keys ...string) {
 			must.Succeed(b, b.store.InTx(ctx, func(ctx context.Context, tx *sql.Tx) (err error) {
 				box := must.Get(outbox.New(b.store, outbox.Config{}))
@@ -116,7 +119,7 @@ func TestTheScalingQueryCountsTheOutbox(t *testing.T) {
 
 		lanes := must.Get(queue.Lease(ctx, "relay", nil, time.Hour)).Lanes
 		rows := must.Get(queue.Read(ctx, must.Get(queue.Next(ctx, lanes, 0, 10)).Rows))
-		must.Get(queue.Settle(ctx, []outbox.Settled{
+		must.Get(queue.Settle(ctx, []outboxtable.Settled{
 			{Row: rows[0], Err: "refused", Next: time.Hour},
 			{Row: rows[1], Err: "refused", Next: time.Hour, Hold: true},
 			{Row: rows[2], Err: "refused", Dead: true, Hold: true},
@@ -127,7 +130,7 @@ func TestTheScalingQueryCountsTheOutbox(t *testing.T) {
 		b.passTime(schema.OutboxMessages)
 		b.passTime(schema.OutboxKeys)
 		b.want(2, "the retries are due")
-		must.Succeed(b, b.store.PauseRelays(ctx, true))
+		must.Succeed(b, whole.Backend(b.store).PauseRelays(ctx, true))
 		b.want(0, "the relays are paused")
 	})
 }
@@ -149,7 +152,7 @@ func TestTheScalingQueryOnLargeTables(t *testing.T) {
 		}
 		analyze := map[sqlstore.Dialect]string{sqlstore.PostgreSQL: "ANALYZE ", sqlstore.MariaDB: "ANALYZE TABLE "}[b.dialect]
 		must.Get(b.db.Exec(analyze + held))
-		must.Get(b.store.TakeDue(b.Context(), "blocked", 1, time.Hour))
+		must.Get(whole.Backend(b.store).TakeDue(b.Context(), "blocked", 1, time.Hour))
 
 		pause := func(consumer string, paused bool) {
 			must.Succeed(b, b.store.SetPaused(b.Context(), consumer, paused, ada))

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/await"
@@ -157,7 +158,7 @@ func TestPausesReachARealPrometheus(t *testing.T) {
 	// This is what a worker of another service stores when it finds that claims are lost.
 	store := sqlstore.New(s.db, sqlstore.PostgreSQL, sqlstore.Config{})
 	must.Succeed(t, store.SetPaused(t.Context(), "charge-card", true, settings.Alarm()))
-	must.Succeed(t, store.ChangeSettings(t.Context(), "billing", func(s *settings.Settings, now time.Time) { s.LostAt = now }))
+	must.Succeed(t, whole.Backend(store).ChangeSettings(t.Context(), "billing", func(s *settings.Settings, now time.Time) { s.LostAt = now }))
 	s.awaitFiring("YekbarPausedAfterRestore", "YekbarDatabaseRestored")
 	s.order("3")
 	s.follow("YekbarPausedAfterRestore", settings.NothingRestored)

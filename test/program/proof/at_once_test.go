@@ -94,8 +94,6 @@ type lateStore struct {
 	delay time.Duration
 }
 
-func (s lateStore) Unwrap() any { return s.Store }
-
 func (s lateStore) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(context.Context, *sql.Tx, []int) error) ([]yekbar.Claimed, error) {
 	if claims[0].MessageID == "o-2" {
 		<-time.After(s.delay)

@@ -16,7 +16,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -113,7 +112,7 @@ func (c batchCase) statements(m *yekbar.Message) (ss []yekbar.Statement) {
 type shop[Tx any] struct {
 	store interface {
 		yekbar.Store[Tx]
-		storage.Migrator
+		Migrate(ctx context.Context) error
 	}
 	pool session
 	inTx func(Tx) session
@@ -249,7 +248,7 @@ func TestAStatementThatTheConnectionHasPreparedStopsSharing(t *testing.T) {
 	t.Parallel()
 	s := pgxShop(t, servers.PostgreSQL(t), pgx.QueryExecModeCacheStatement)
 	for name, call := range map[string]string{"by_name": "by_name", "by_execute": "EXECUTE by_execute"} {
-		check(t, s.store.(*pgxstore.Store).InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
+		check(t, s.store.InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
 			_, err := tx.Prepare(ctx, name, "SELECT set_config('app.tenant', 'a', true)")
 			return err
 		}))

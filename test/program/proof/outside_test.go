@@ -16,8 +16,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
@@ -227,11 +227,11 @@ func checkOutside[Tx any](t *testing.T, store yekbar.Store[Tx], d sqlstore.Diale
 		}
 
 		want("the store's own use", nil, func(ctx context.Context) error {
-			_, statsErr := store.(outbox.Backend).OutboxQueue().Stats(ctx)
-			_, countErr := store.(storage.HeldCounter).CountHeld(ctx, "inventory")
+			_, statsErr := whole.Backend(store).OutboxQueue().Stats(ctx)
+			_, countErr := whole.Backend(store).CountHeld(ctx, "inventory")
 			return errors.Join(statsErr, countErr)
 		})
-		if store.Features().LockWait { // on SQLite a handler can't begin a second transaction
+		if !storage.HasOneWriter(whole.Backend(store)) { // on SQLite a handler can't begin a second transaction
 			want("a nested Process", nil, func(ctx context.Context) error {
 				return handleTwo(ctx, store, kind, func(context.Context) error { return nil })
 			})

@@ -18,8 +18,8 @@ import (
 	"github.com/yekbar-go/yekbar/broker/rabbitbroker"
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
 	"github.com/yekbar-go/yekbar/broker/sqsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
-	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/webhook"
@@ -112,7 +112,7 @@ func openSource(ctx context.Context, url string) (broker.Source, error) {
 }
 
 func runYekbar[Tx, Result any](ctx context.Context, source broker.Source, store yekbar.Store[Tx], exec func(Tx, context.Context, string, ...any) (Result, error)) error {
-	if err := store.(storage.Migrator).Migrate(ctx); err != nil {
+	if err := whole.SQLOf(store).Migrate(ctx); err != nil {
 		return err
 	}
 	consumer, err := yekbar.NewConsumer("inventory", store, yekbar.JSON(func(ctx context.Context, tx Tx, _ *yekbar.Message, o order) error {

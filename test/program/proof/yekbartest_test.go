@@ -111,7 +111,7 @@ func tryOutputs[Tx any](t *testing.T, f yekbartest.Fixture[Tx], twoWriters bool)
 					return errors.Join(charges.PlanJSON(ctx, tx, "", m.ID), box.AddJSON(ctx, tx, "sold", "", m.ID))
 				}
 				if wrong {
-					return s.(yekbar.TxStore[Tx]).InTx(t.Context(), send)
+					return s.InTx(t.Context(), send)
 				}
 				return send(ctx, tx)
 			}, yekbar.Config{Timeout: 30 * time.Second}, worker.Config{}), app.Err()

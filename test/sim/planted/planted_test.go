@@ -61,7 +61,7 @@ var plantedBugs = []plantedBug{
 	{"a dead message is overtaken", "order: m", "worker/order_held_keys.go", "return w.config.DeadKeys == HoldKey && w.keepsOrder(j)", "return false"},
 	{"a dead effect is overtaken", "order: e", "worker/order_held_keys.go", "return w.config.DeadKeys == HoldKey && w.keepsOrder(j)", "return w.config.DeadKeys == HoldKey && w.keepsOrder(j) && !w.performsEffects()"},
 	{"a dead row of the outbox is overtaken", "order: r", "outbox/relay_results.go", "s.Hold && !l.config.GoOn", "false"},
-	{"by default, one process keeps no order", "order: m", "worker/worker.go", "if w.can.Holding != nil {", "if w.can.Holding != nil && w.getsWholeKeys() {"},
+	{"by default, one process keeps no order", "order: m", "worker/worker.go", "w.order = ByKey", "w.order = Unordered\nif w.getsWholeKeys() {\nw.order = ByKey\n}"},
 	{"a conflict holds its key", "blocked", "worker/order_held_keys.go", "reason == yekbar.ReasonConflict || ", ""},
 	{"messages fail because they can't share a transaction", "attempts", "process_batch.go", "case concernsAll(err):", "case concernsAll(err), c.WhyAlone() != nil:"},
 	{"messages fail because their adaptive batch gave way", "attempts", "process_batch.go", "case concernsAll(err):", "case concernsAll(err), items[0].claim.Yield > 0 && errors.Is(err, ErrTransient):"},
@@ -88,7 +88,7 @@ var plantedBugs = []plantedBug{
 	{"a goroutine is left", "leak", "worker/run.go", "\tdefer stopExtending()\n", "\tdefer stopExtending()\ngo func() { select {} }()\n"},
 
 	{"a delivery is stored over another one's claim", "early ack|lost|correction|twice|unseen|revived", "worker/hold.go", "version := storage.Unclaimed", `version := yekbar.Version("")`},
-	{"a person changes what a colleague has replayed", "unseen", "store/memstore/operator.go", "s.checkVersion(k, storage.WantedVersion(ctx))", `s.checkVersion(k, "")`},
+	{"a person changes what a colleague has replayed", "unseen", "store/memstore/operator.go", "s.checkVersion(k, version)", `s.checkVersion(k, "")`},
 	{"a follower is parked before the message in front of it", "order: m", "worker/queue.go", "return j.previous == nil || j.previous.decision == acknowledge", "return true"},
 	{"a stuck handler keeps what its attempt took", "progress|liveness|leak", "worker/stuck_handler.go", "\tdefer a.release()\n", ""},
 	{"a message is applied although its claim may be deleted", "twice|revived", "worker/too_old.go", "w.mayBeTooOld(j) && w.ownsID(j)", "false"},
@@ -97,8 +97,8 @@ var plantedBugs = []plantedBug{
 	{"equal bytes make one dead letter", "early ack", "worker/hold_by_content.go", "cmp.Or(serial, firstSerial), addressOf(m), raw", `"", "", raw`},
 	{"a message without a type is claimed without a change", "early ack|version", "ignored.go", "typeless && (leftAlone || ignores(err))", "typeless && ignores(err)"},
 	{"a fallback without a change raises a version", "version|false warning", "ignored.go", "if it.leftAlone && !didWork {", "if false {"},
-	{"an effect calls in a loaded dump", "copy", "worker/effect.go", "WatchForCopy(w.can.Copies)", "WatchForCopy(nil)"},
-	{"a relay publishes in a loaded dump", "copy", "outbox/relay_loop.go", "Store: r.can.Copies", "Store: nil"},
+	{"an effect calls in a loaded dump", "copy", "worker/effect.go", "WatchForCopy(w.store)", "WatchForCopy(nil)"},
+	{"a relay publishes in a loaded dump", "copy", "outbox/relay_loop.go", "Store: r.store", "Store: nil"},
 	{"a restored database is not noticed", "refusal", "worker/internal/restore/at_start.go", "|| maps.Equal(saved, current) {", "|| maps.Equal(saved, current) || true {"},
 	{"a message that is too large to be stored is acknowledged", "early ack", "worker/too_large.go", "return jobResult{decision: d, finding: breaker.Answered}", "return jobResult{decision: acknowledge, finding: breaker.Answered}"},
 	{"a message near the broker's delivery limit runs before it is stored", "limit", "worker/attempt_admit.go", `if j.nearLimit.Load() && j.id() != "" {`, "if false {"},
@@ -124,7 +124,7 @@ var plantedBugs = []plantedBug{
 	{"webhooks are refused in a pause", "webhook|lost", "worker/worker.go", "KeepReceiving(w.sourceCannotWait())", "KeepReceiving(false)"},
 
 	{"the last attempt is announced too early", "last", "worker/last_attempt.go", "number >= w.config.MaxAttempts", "number+1 >= w.config.MaxAttempts"},
-	{"a self-pause has last attempts", "last", "worker/last_attempt.go", " && !w.failingHandler.PausesWith(j.id())", ""},
+	{"a self-pause has last attempts", "last", "worker/last_attempt.go", "return !w.failingHandler.PausesWith(j.id())", "return true"},
 	{"a message dies although its handler was told of another attempt", "last", "worker/failed.go", " && !j.toldNotLast", ""},
 
 	{"a redelivery never becomes a suspect", "liveness", "worker/crash_marker.go", "earlier.Running || earlier.Crashed > 0", "earlier.Crashed < 0"},
@@ -152,7 +152,7 @@ var plantedBugs = []plantedBug{
 	{"an accepted gap leaves the stored positions", "false alarm|ended", "internal/records/settings/gap.go", "SavePositions(ctx, consumer, to)", "SavePositions(ctx, consumer, saved)"},
 	{"a reset counts as a restore", "false alarm|ended", "worker/internal/restore/gap_record.go", "at.IsZero() || err != nil", "at.IsZero() || true"},
 	{"a cleared alarm leaves its pause", "false alarm", "internal/operator/recovering/nothing_restored.go", "return x.endPauses(ctx, by)", "return nil"},
-	{"a second consumer shares the queue", "refusal", "worker/internal/deploy/rivals.go", "Distinct == nil ||", "Distinct == nil || true ||"},
+	{"a second consumer shares the queue", "refusal", "worker/internal/deploy/rivals.go", "Distinct == nil {", "Distinct == nil || true {"},
 	{"other keys raise the alarm", "false alarm", "worker/internal/restore/gap.go", "case !restored || remembered.OtherKeys(d.Present):", "case !restored && false:"},
 	{"the alarm pauses no effect", "no alarm", "worker/internal/restore/alarm.go", "if needsPause(c) {", "if false {"},
 	{"a person can resume an effect during the alarm", "open alarm", "internal/records/recovery/alarm.go", "c.Name == consumer && alarm.Holds(c)", "false"},
@@ -170,7 +170,7 @@ var plantedBugs = []plantedBug{
 	{"a recovery leaves the alarm", "false alarm", "internal/records/settings/loss.go", "WithOpenAlarm(all) {\n\t\terr :=", "WithOpenAlarm(all)[:0] {\n\t\terr :="},
 	{"a new consumer or effect misses the pause", "repeat|paused", "internal/records/recovery/state.go", `if err != nil || s.Stage == "" {`, "if true {"},
 	{"a pause is missing from the metrics", "paused", "worker/internal/operatorpause/operatorpause.go", "s.lastActor.Store(&by)", ""},
-	{"relays ignore the pause of everything", "paused", "internal/operator/operate/pause_all.go", "relays.PauseRelays(ctx, true)", "nil"},
+	{"relays ignore the pause of everything", "paused", "internal/operator/operate/pause_all.go", "o.store.PauseRelays(ctx, true)", "nil"},
 }
 
 func (b plantedBug) plant(t *testing.T) string {

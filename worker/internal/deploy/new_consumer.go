@@ -25,10 +25,6 @@ import (
 // CheckNewConsumer refuses the first start of a consumer whose claims seem to be under another name,
 // or in other tables. A person can confirm that the consumer is new.
 func (c *Checks) CheckNewConsumer(ctx context.Context) error {
-	if c.Can.Registry == nil || c.Can.Operator == nil {
-		return nil
-	}
-
 	c.Health.Watch("start", "the look for the claims of a new consumer", health.StartPatience)
 	var refusal error
 	err := wait.Insist(ctx, func(ctx context.Context) (err error) {
@@ -55,7 +51,7 @@ func (c *Checks) CheckNewConsumer(ctx context.Context) error {
 // findHiddenClaims returns a refusal if the consumer is new, but seems to have claims elsewhere.
 func (c *Checks) findHiddenClaims(ctx context.Context) (refusal, err error) {
 	// The worker needs this list too. Passing it on saves a second read.
-	all, err := survey.Consumers(ctx, c.Can.Operator)
+	all, err := c.Store.ListConsumers(ctx)
 	c.SawConsumers(all)
 
 	switch {
@@ -121,7 +117,7 @@ func (c *Checks) mayBeFormerName(ctx context.Context, other yekbar.ConsumerStatu
 	if hasClaims, err := c.hasClaims(ctx, other.Name); !hasClaims || err != nil {
 		return false, err
 	}
-	if removed, err := survey.RemovedSince(ctx, c.Can.Operator, other.Name, other.SeenAt); removed || err != nil {
+	if removed, err := survey.RemovedSince(ctx, c.Store, other.Name, other.SeenAt); removed || err != nil {
 		return false, err
 	}
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/sql/othertables"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // A store with another Schema or Prefix has tables of its own. If a release changes that setting, its
@@ -14,10 +15,10 @@ import (
 // findInOtherTables returns a refusal if other tables of the database have claims of this consumer
 // from the same subscription.
 func (c *Checks) findInOtherTables(ctx context.Context) (refusal, err error) {
-	if c.Can.SQL == nil {
+	if storage.SQLOf(c.Store) == nil {
 		return nil, nil
 	}
-	db, dialect, names := c.Can.SQL.Database()
+	db, dialect, names := storage.SQLOf(c.Store).Database()
 
 	found, err := othertables.Find(ctx, db, dialect, names, c.Claims.Names)
 	if err != nil {

@@ -11,11 +11,11 @@ import (
 // tenant. Effects need no such check, because they were planned on this shard.
 func (c *Checks) CheckShard(ctx context.Context, consumer yekbar.Config) error {
 	isSafe := consumer.CheckTenant != nil || c.ForEffects
-	if c.Can.Shard == nil || isSafe {
+	if isSafe {
 		return nil
 	}
 
-	shard, err := c.Can.Shard.Shard(ctx)
+	shard, err := c.Store.Shard(ctx)
 	if err != nil || shard == "" {
 		return err
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/worker/internal/request"
 )
 
@@ -35,7 +36,7 @@ const AnswerLasts = settings.RenameNotice - time.Second
 
 // State knows whether an operator has paused the consumer. It is safe for concurrent use.
 type State struct {
-	store    yekbar.OperatorStore
+	store    storage.Backend
 	consumer string
 	log      *slog.Logger
 	onChange func(wasPaused bool, by yekbar.Actor)
@@ -56,7 +57,7 @@ type State struct {
 
 // New returns a State that is not paused. [State.Ask] calls onChange when the result of
 // IsPaused or StopsReceiving has changed.
-func New(store yekbar.OperatorStore, consumer string, log *slog.Logger, onChange func(wasPaused bool, by yekbar.Actor)) *State {
+func New(store storage.Backend, consumer string, log *slog.Logger, onChange func(wasPaused bool, by yekbar.Actor)) *State {
 	return &State{
 		store:         store,
 		consumer:      consumer,
@@ -72,7 +73,7 @@ func New(store yekbar.OperatorStore, consumer string, log *slog.Logger, onChange
 func (s *State) KeepReceiving(keep bool) { s.keepsReceiving.Store(keep) }
 
 // WatchForCopy pauses the consumer while the store's tables are a copy. Call it before the first Ask.
-func (s *State) WatchForCopy(store recovery.CopyStore) { s.copies.Store = store }
+func (s *State) WatchForCopy(store storage.Backend) { s.copies.Store = store }
 
 // AskForCopy reports whether the tables are a copy now, and then begins the pause. Ask alone finds a
 // copy only at the start.

@@ -17,7 +17,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/abilities"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // Enough is the number of connections that suits a service with any number of consumers.
@@ -31,7 +31,7 @@ var pools = struct {
 
 // A pool has the turns and the lines of all workers that use one database pool.
 type pool struct {
-	store abilities.PoolStore
+	store storage.Backend
 
 	mu       sync.Mutex // also guards the lines
 	load     load
@@ -53,12 +53,8 @@ type Share struct {
 	handlers int
 }
 
-// Join adds a worker with so many handlers to the pool of a store, which may be nil. The caller
-// must call Leave.
-func Join(store abilities.PoolStore, handlers int, hasTenants bool) Share {
-	if store == nil {
-		return Share{}
-	}
+// Join adds a worker with so many handlers to the pool of a store. The caller must call Leave.
+func Join(store storage.Backend, handlers int, hasTenants bool) Share {
 	driver, _ := store.Pool()
 
 	pools.Lock()

@@ -6,9 +6,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-type store struct{ connections int }
+type store struct {
+	storage.Backend
+	connections int
+}
 
 func (s *store) Pool() (any, int) { return s, s.connections }
 
@@ -19,7 +24,7 @@ func TestTwoWorkersWithWorkNeverHoldTheWholePool(t *testing.T) {
 
 	for size := 4; size <= 40; size++ {
 		synctest.Test(t, func(t *testing.T) {
-			random, s := rand.New(rand.NewPCG(uint64(size), 0)), &store{size}
+			random, s := rand.New(rand.NewPCG(uint64(size), 0)), &store{connections: size}
 			shares := []Share{Join(s, 64, false), Join(s, 64, false)}
 			defer shares[0].Leave()
 			defer shares[1].Leave()
@@ -58,7 +63,7 @@ func TestOtherTenantsGetATurnBesideASlowOne(t *testing.T) {
 
 	for _, otherWorkers := range []int{0, 1} {
 		synctest.Test(t, func(t *testing.T) {
-			s := &store{2}
+			s := &store{connections: 2}
 			share := Join(s, 4, true)
 			defer share.Leave()
 			for range otherWorkers {

@@ -4,9 +4,9 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/yekbar-go/yekbar/internal/abilities"
 	"github.com/yekbar-go/yekbar/internal/parts/claims"
 	"github.com/yekbar-go/yekbar/internal/run/warning"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/worker/internal/deploy"
 	"github.com/yekbar-go/yekbar/worker/internal/health"
 )
@@ -17,7 +17,7 @@ type Config struct {
 	TakesOver   bool   // worker.Config.TakesOver is set
 	Concurrency int    // how many transactions the worker may commit at once
 
-	Can        *abilities.Set // the optional interfaces of the store
+	Store      storage.Backend // the optional interfaces of the store
 	Claims     claims.Reader
 	Window     *claims.Window
 	Remembered *deploy.Remembered // deploy.Checks.CheckSettings fills it before the first check

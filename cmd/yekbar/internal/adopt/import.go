@@ -90,7 +90,7 @@ func (i *Import) Run(ctx context.Context, by yekbar.Actor) error {
 	}
 	if i.DryRun {
 		config.TrialClaim = i.Store.Claim
-	} else if err := i.Store.Record(ctx, yekbar.AuditEntry{Action: audit.Import, Consumer: i.Consumer, By: by, Detail: []byte("from " + table.Name)}); err != nil {
+	} else if err := database.BackendOf(i.Store).Record(ctx, yekbar.AuditEntry{Action: audit.Import, Consumer: i.Consumer, By: by, Detail: []byte("from " + table.Name)}); err != nil {
 		return err
 	}
 	report, err := Run(ctx, i.Store, i.remembering(ctx, table.Rows(ctx, db, dialect)), config)

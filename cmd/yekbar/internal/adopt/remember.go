@@ -6,6 +6,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
 )
 
@@ -17,7 +18,7 @@ func (i *Import) remembering(ctx context.Context, rows iter.Seq2[Row, error]) it
 		for row, err := range rows {
 			if hasSource := row.Source != ""; err == nil && row.Unfit == "" && row.ID != "" && !i.DryRun && !stored[hasSource] {
 				stored[hasSource] = true
-				err = settings.Change(ctx, i.Store, i.Consumer, func(s *settings.Settings, _ time.Time) {
+				err = database.BackendOf(i.Store).ChangeSettings(ctx, i.Consumer, func(s *settings.Settings, _ time.Time) {
 					s.Import = settings.Import{WithSource: s.Import.WithSource || hasSource, WithoutSource: s.Import.WithoutSource || !hasSource}
 				})
 			}
@@ -30,7 +31,7 @@ func (i *Import) remembering(ctx context.Context, rows iter.Seq2[Row, error]) it
 
 // scopeNote says if the consumer's workers would not find imported claims.
 func (i *Import) scopeNote(ctx context.Context) (notes []string, err error) {
-	all, _, err := settings.Read(ctx, i.Store)
+	all, _, err := database.BackendOf(i.Store).ReadSettings(ctx)
 	if scope := all[i.Consumer].Scope; scope == settings.TopicScope || scope == settings.OwnScope {
 		notes = append(notes, fmt.Sprintf("imported claims have no scope, but the workers of %q have a Config.Scope. They won't find these claims, and will refuse their next start: use ScopeGlobal", i.Consumer))
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -22,9 +24,9 @@ func rowsOf(rows ...Row) iter.Seq2[Row, error] {
 }
 
 func TestRowsBecomeClaims(t *testing.T) {
-	s := memstore.New()
+	s := memtest.New()
 	ctx := t.Context()
-	if _, err := s.Hold(ctx, &yekbar.HeldMessage{Consumer: "c", MessageID: "dead", State: yekbar.StateDead, Reason: yekbar.ReasonPermanent}); err != nil {
+	if _, err := s.Hold(ctx, &yekbar.HeldMessage{Consumer: "c", MessageID: "dead", State: yekbar.StateDead, Reason: yekbar.ReasonPermanent}, storage.AnyVersion); err != nil {
 		t.Fatal(err)
 	}
 	watermark := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -57,7 +59,7 @@ func TestRowsBecomeClaims(t *testing.T) {
 
 // After an error, the import can be repeated.
 func TestImportCanBeRepeated(t *testing.T) {
-	s := memstore.New()
+	s := memtest.New()
 	broken := errors.New("broken")
 	rows := func(yield func(Row, error) bool) {
 		for _, id := range []string{"1", "2", "3"} {
@@ -80,7 +82,7 @@ func TestImportCanBeRepeated(t *testing.T) {
 
 // strict checks that the claims given to Attempt are sorted, without duplicates.
 type strict struct {
-	*memstore.Store
+	*memtest.Store
 	t *testing.T
 }
 
@@ -94,7 +96,7 @@ func (s *strict) Attempt(ctx context.Context, cs []yekbar.Claim, fn func(context
 }
 
 func TestClaimsAreSortedWithoutDuplicates(t *testing.T) {
-	s := &strict{memstore.New(), t}
+	s := &strict{memtest.New(), t}
 	rows := rowsOf(Row{ID: "b"}, Row{ID: "a"}, Row{ID: "b"}, Row{ID: "c"}, Row{ID: "a"})
 	r, err := Run(t.Context(), s, rows, Config[*memstore.Tx]{Consumer: "c", Batch: 10})
 	if err != nil || r.New != 3 || r.Old != 2 {
@@ -105,7 +107,7 @@ func TestClaimsAreSortedWithoutDuplicates(t *testing.T) {
 // flaky fails the first attempt before it takes effect, and the second one after
 // that.
 type flaky struct {
-	*memstore.Store
+	*memtest.Store
 	calls int
 }
 
@@ -122,7 +124,7 @@ func (f *flaky) Attempt(ctx context.Context, cs []yekbar.Claim, fn func(context.
 }
 
 func TestImportTriesAgain(t *testing.T) {
-	s := &flaky{Store: memstore.New()}
+	s := &flaky{Store: memtest.New()}
 	r, err := Run(t.Context(), s, rowsOf(Row{ID: "1"}), Config[*memstore.Tx]{Consumer: "c", Batch: 2})
 	if err != nil || s.calls != 3 || r.New+r.Old != 1 || s.Claims() != 1 {
 		t.Errorf("%d calls, %+v, %v", s.calls, r, err)

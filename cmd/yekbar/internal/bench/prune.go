@@ -16,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -149,7 +150,11 @@ func half(name string, rs []round) PruneHalf {
 // delete them.
 func (w *workload) expire(ctx context.Context, c PruneConfig) error {
 	store := pgxstore.New(w.pool, pgxstore.Config{Schema: w.names.Schema})
-	if err := store.Register(ctx, yekbar.Registration{Consumer: "bench", Subscription: pruneSource().Capabilities().Subscription}); err != nil {
+	backend, err := storage.Of(store)
+	if err != nil {
+		return err
+	}
+	if err := backend.Register(ctx, storage.Registration{Consumer: "bench", Subscription: pruneSource().Capabilities().Subscription}); err != nil {
 		return err
 	}
 	if _, err := fmt.Fprintf(c.Log, "making %d expired claims\n", c.Claims); err != nil {

@@ -99,7 +99,7 @@ func (w *workload) drop(ctx context.Context) error {
 	if err := w.exec(ctx, what, "DROP TABLE IF EXISTS "+w.stock()); err != nil {
 		return err
 	}
-	if err := w.store.MigrateTo(ctx, 0); err != nil {
+	if err := database.BackendOf(w.store).MigrateTo(ctx, 0); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	return nil

@@ -8,7 +8,10 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/failpoint"
+	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 )
 
@@ -39,7 +42,7 @@ func relay(ctx context.Context, t *tables, c workerConfig, k *killSwitch) (err e
 		return err
 	}
 	defer func() { _ = p.Close(context.WithoutCancel(ctx)) }() // unconfirmed messages stay in the outbox
-	r, err := outbox.NewRelay(killableBackend{t.store, k}, killablePublisher{p, k}, outbox.RelayConfig{
+	r, err := outbox.NewRelay(killableBackend{database.BackendOf(t.store), k}, killablePublisher{p, k}, outbox.RelayConfig{
 		Name: fmt.Sprintf("%s-%d-%d", c.Role, c.Number, c.Seed), Lease: relayLease, Batch: relayBatch, Logger: k.log,
 		Backoff: yekbar.Backoff{Min: 100 * time.Millisecond, Max: time.Second}, MaxAttempts: 1000,
 	})
@@ -54,24 +57,24 @@ func relay(ctx context.Context, t *tables, c workerConfig, k *killSwitch) (err e
 
 // A killableBackend tells the killSwitch which point the relay has reached.
 type killableBackend struct {
-	outbox.Backend
+	storage.Backend
 	killSwitch *killSwitch
 }
 
-// Unwrap lets the relay find where it writes its figures.
+// Unwrap makes it an outbox.Backend.
 func (m killableBackend) Unwrap() any { return m.Backend }
 
-// OutboxQueue implements outbox.Backend.
-func (m killableBackend) OutboxQueue() outbox.Queue {
+// OutboxQueue implements storage.Backend.
+func (m killableBackend) OutboxQueue() outboxtable.Queue {
 	return killableQueue{m.Backend.OutboxQueue(), m.killSwitch}
 }
 
 type killableQueue struct {
-	outbox.Queue
+	outboxtable.Queue
 	killSwitch *killSwitch
 }
 
-func (q killableQueue) Next(ctx context.Context, lanes []outbox.Lane, after int64, limit int) (outbox.Page, error) {
+func (q killableQueue) Next(ctx context.Context, lanes []outboxtable.Lane, after int64, limit int) (outboxtable.Page, error) {
 	page, err := q.Queue.Next(ctx, lanes, after, limit)
 	if len(page.Rows) > 0 {
 		q.killSwitch.reached(afterRead)
@@ -79,7 +82,7 @@ func (q killableQueue) Next(ctx context.Context, lanes []outbox.Lane, after int6
 	return page, err
 }
 
-func (q killableQueue) Settle(ctx context.Context, settled []outbox.Settled, keep bool) (int, error) {
+func (q killableQueue) Settle(ctx context.Context, settled []outboxtable.Settled, keep bool) (int, error) {
 	q.killSwitch.reached(beforeRecord)
 	lost, err := q.Queue.Settle(ctx, settled, keep)
 	if err == nil {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/brokers"
 	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
 // relayProcesses is the number of relays.
@@ -21,11 +21,11 @@ type second struct {
 	database *database.Database
 	tables   *tables
 	queue    *brokers.Queue
-	outbox   outbox.Queue // the first service's
+	outbox   outboxtable.Queue // the first service's
 	relays   *crew
 	crew     *crew
 
-	stats   outbox.Stats
+	stats   outboxtable.Stats
 	backlog brokers.Backlog
 	quiet   quiet
 }

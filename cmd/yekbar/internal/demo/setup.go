@@ -126,6 +126,6 @@ func (r *run) setUpSecond(ctx context.Context) (err error) {
 	if s.queue.PublisherURL == "" {
 		return &ConfigError{fmt.Errorf("--broker: %s can't be between two services, because the demo has no relay for it", r.queue.brokerName)}
 	}
-	s.outbox = r.tables.store.OutboxQueue()
+	s.outbox = database.BackendOf(r.tables.store).OutboxQueue()
 	return nil
 }

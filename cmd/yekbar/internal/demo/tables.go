@@ -230,7 +230,7 @@ func (t *tables) dropOwn(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := t.store.MigrateTo(ctx, 0); err != nil {
+	if err := database.BackendOf(t.store).MigrateTo(ctx, 0); err != nil {
 		return t.fail("can't drop Yekbar's tables of an earlier demo", err)
 	}
 	return drop(markerTable)

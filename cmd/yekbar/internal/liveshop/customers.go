@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/yekbar-go/yekbar/cmd/yekbar/internal/database"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 )
@@ -52,7 +53,7 @@ func (s *Shop) goWrong(ctx context.Context) error {
 	defer cancel()
 	for consumer, dead := range map[string]int64{inventory: lateOrders + 1, chargeCard: 1} {
 		for {
-			held, err := s.store.CountHeld(ctx, consumer)
+			held, err := database.BackendOf(s.store).CountHeld(ctx, consumer)
 			if err != nil {
 				return fmt.Errorf("wait for the first orders to fail in %s: %w", consumer, err)
 			}

@@ -9,7 +9,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
-	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 // addDead adds a dead message with a reason, a payload and an error.
@@ -22,7 +23,7 @@ func (b *bench) addDead(id, reason string, change ...func(*yekbar.HeldMessage)) 
 	for _, c := range change {
 		c(h)
 	}
-	if held, err := b.store.Hold(b.t.Context(), h); err != nil || !held {
+	if held, err := b.store.Hold(b.t.Context(), h, storage.AnyVersion); err != nil || !held {
 		b.t.Fatal(held, err)
 	}
 }
@@ -165,16 +166,16 @@ func TestRestore(t *testing.T) {
 
 // breaking is a store whose connection breaks after the first Discard.
 type breaking struct {
-	*memstore.Store
+	*memtest.Store
 	discarded bool
 }
 
-func (s *breaking) Discard(ctx context.Context, consumer, messageID string, by yekbar.Actor) error {
+func (s *breaking) Discard(ctx context.Context, consumer, messageID string, version yekbar.Version, by yekbar.Actor) error {
 	if s.discarded {
 		return errors.New("the connection broke")
 	}
 	s.discarded = true
-	return s.Store.Discard(ctx, consumer, messageID, by)
+	return s.Store.Discard(ctx, consumer, messageID, version, by)
 }
 
 // If a discard fails in the middle, the messages that were discarded can be
@@ -232,7 +233,7 @@ func TestDiscardAllSparesWhatChangedMeanwhile(t *testing.T) {
 		b.addDead(id, yekbar.ReasonAttempts)
 	}
 	b.Ask = func(string) (bool, error) {
-		err := errors.Join(b.store.Replay(t.Context(), "c", "replayed", nil, ada), b.store.Replay(t.Context(), "c", "dead again", []byte("{}"), ada))
+		err := errors.Join(b.store.Replay(t.Context(), "c", "replayed", storage.AnyVersion, nil, ada), b.store.Replay(t.Context(), "c", "dead again", storage.AnyVersion, []byte("{}"), ada))
 		b.addDead("dead again", yekbar.ReasonPermanent)
 		return true, err
 	}

@@ -50,14 +50,14 @@ func (b *bench) giveUp(id, reason string) {
 
 func (b *bench) holdEffect(h *yekbar.HeldMessage) {
 	b.t.Helper()
-	if held, err := b.store.Hold(b.t.Context(), h); err != nil || !held {
+	if held, err := b.store.Hold(b.t.Context(), h, storage.AnyVersion); err != nil || !held {
 		b.t.Fatal(held, err)
 	}
 }
 
 func (b *bench) begin(id string) {
 	b.t.Helper()
-	if _, begun, err := b.store.BeginCall(b.t.Context(), "charge", id, time.Hour); err != nil || !begun {
+	if _, begun, err := b.store.BeginCall(b.t.Context(), "charge", id, storage.AnyVersion, time.Hour); err != nil || !begun {
 		b.t.Fatal(begun, err)
 	}
 }

@@ -1,9 +1,7 @@
 package terminal
 
 import (
-	"crypto/sha256"
 	"errors"
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -40,8 +38,8 @@ func TestDeadMessagesAreCountedByTheirError(t *testing.T) {
 	}
 	b.addDead("4", yekbar.ReasonPermanent)
 	b.want(b.Print(b.Causes(ctx, "c")), "3 messages of c held as attempts", "    reserve: no such article …\n    newest: reserve: no such article \"3\"\n", "dead show c 3", "yekbar dead list c --held-as attempts --cause "+errortext.ID("reserve: no such article …"))
-	printedEarlier := fmt.Sprintf("%.6x", sha256.Sum256([]byte("no such article …")))
-	b.want(b.Print(b.List(ctx, yekbar.StateDead, operate.ListFilter{Consumer: "c", Cause: printedEarlier, Limit: 9})), `article "1"`, `article "3"`)
+	cause := errortext.ID("reserve: no such article …")
+	b.want(b.Print(b.List(ctx, yekbar.StateDead, operate.ListFilter{Consumer: "c", Cause: cause, Limit: 9})), `article "1"`, `article "3"`)
 	b.want(b.Print(b.List(ctx, yekbar.StateDead, operate.ListFilter{Consumer: "c", Error: "no such article …", Limit: 2})), "--error 'no such article …' --limit 2 --after")
 	b.want(b.Print(b.List(ctx, yekbar.StateDead, operate.ListFilter{Consumer: "c", Error: "no such article …", Limit: 9})), "yekbar dead replay c --error 'no such article …' --all --reason TEXT")
 	b.want(b.run(b.PlanReplay(ctx, operate.Choice{Consumer: "c", All: true, Error: "no such article …"}, operate.ReplayOptions{})), "replay: 3 messages")

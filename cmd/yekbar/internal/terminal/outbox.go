@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/internal/text/words"
-	"github.com/yekbar-go/yekbar/outbox"
 )
 
 func (p *Printer) outboxList(l operate.OutboxList) {
@@ -28,7 +28,7 @@ func (p *Printer) outboxList(l operate.OutboxList) {
 
 func outboxState(now time.Time, m operate.Outgoing) string {
 	switch {
-	case m.State != outbox.Waiting:
+	case m.State != outboxtable.Waiting:
 		return string(m.State)
 	case m.Held && m.DueAt.IsZero():
 		return "waiting for a person's decision on an earlier message of its ordering key"
@@ -56,7 +56,7 @@ func (p *Printer) Outgoing(d *operate.OutgoingDetails, raw string) error {
 	f.addErrors(d.Attempts, d.StoredErrors)
 	f.addMessage(d.Message)
 	p.fields(f)
-	if d.State != outbox.Sent {
+	if d.State != outboxtable.Sent {
 		p.step("send now", operate.Run("outbox retry", fmt.Sprint(d.Position)).WithReason())
 	}
 	p.payload("payload", d.Payload, raw, "--raw FILE")

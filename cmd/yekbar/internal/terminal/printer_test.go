@@ -15,6 +15,8 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/operator/recovering"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -26,17 +28,17 @@ type bench struct {
 	Printer
 	Decision
 	t     *testing.T
-	store *memstore.Store
+	store *memtest.Store
 	out   bytes.Buffer
 	notes bytes.Buffer
 }
 
 func newBench(t *testing.T) *bench {
 	t.Helper()
-	b := &bench{t: t, store: memstore.New(), Decision: Decision{By: ada}}
+	b := &bench{t: t, store: memtest.New(), Decision: Decision{By: ada}}
 	b.Out, b.Notes = &b.out, &b.notes
 	b.operate(b.store)
-	if err := b.store.Register(t.Context(), yekbar.Registration{Consumer: "c", Subscription: "s"}); err != nil {
+	if err := b.store.Register(t.Context(), storage.Registration{Consumer: "c", Subscription: "s"}); err != nil {
 		t.Fatal(err)
 	}
 	return b
@@ -112,7 +114,7 @@ func (b *bench) hold(id, key string, state yekbar.State, ordered bool) {
 		Consumer: "c", MessageID: id, State: state, Reason: yekbar.ReasonAttempts, Ordered: ordered,
 		Message: yekbar.Message{ID: id, OrderingKey: key, Payload: []byte("payload of " + id)},
 	}
-	if _, err := b.store.Hold(b.t.Context(), h); err != nil {
+	if _, err := b.store.Hold(b.t.Context(), h, storage.AnyVersion); err != nil {
 		b.t.Fatal(err)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/operator/recovering"
+	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
 func TestRewind(t *testing.T) {
@@ -117,7 +118,7 @@ func TestRewindRequiresClaims(t *testing.T) {
 	t.Run("another name's", func(t *testing.T) {
 		b := newBench(t)
 		b.apply("1")
-		if err := b.store.Register(ctx, yekbar.Registration{Consumer: "c-2", Subscription: "s"}); err != nil {
+		if err := b.store.Register(ctx, storage.Registration{Consumer: "c-2", Subscription: "s"}); err != nil {
 			t.Fatal(err)
 		}
 		b.want(b.run(recovering.PlanRewind(ctx, b.Operator, "c", b.rewindable())), "t rewound from 3 to 1") // c-2 has not run

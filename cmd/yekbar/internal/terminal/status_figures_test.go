@@ -9,11 +9,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/records/minutes"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
 // The consumer "old" has only workers that write no figures. "back" has gone back to those.
@@ -29,7 +28,7 @@ func TestStatusShowsFiguresAndInventsNone(t *testing.T) {
 			b.want(b.store.SaveMinutes(t.Context(), []storage.WorkerMinute{narrow, wide}))
 		}
 		for _, name := range []string{"old", "back"} {
-			b.want(b.store.Register(t.Context(), yekbar.Registration{Consumer: name}))
+			b.want(b.store.Register(t.Context(), storage.Registration{Consumer: name}))
 		}
 		started := now.Add(-30 * time.Second)
 		save(storage.WorkerMinute{Consumer: "c", Worker: "w1", Release: "v1", State: minutes.Running, StartedAt: started, Applied: 60, HasLag: true, Lag: 1500 * time.Millisecond})
@@ -70,7 +69,7 @@ func TestStatusNamesTheSlowTenantsOfRunningWorkers(t *testing.T) {
 	}
 }
 
-type withoutRights struct{ *memstore.Store }
+type withoutRights struct{ *memtest.Store }
 
 func (withoutRights) MinuteClock(context.Context) (time.Time, error) {
 	return time.Time{}, errors.New("permission denied")

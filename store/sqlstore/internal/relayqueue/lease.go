@@ -6,13 +6,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-// Lease implements outbox.Queue.
-func (q Queue) Lease(ctx context.Context, relay string, release []int, d time.Duration) (got outbox.Leases, err error) {
+// Lease implements outboxtable.Queue.
+func (q Queue) Lease(ctx context.Context, relay string, release []int, d time.Duration) (got outboxtable.Leases, err error) {
 	err = q.own(ctx, "lease lanes", func(t queueTx) (err error) {
 		got, err = t.leaseLanes(relay, release, d)
 		return err
@@ -22,14 +22,14 @@ func (q Queue) Lease(ctx context.Context, relay string, release []int, d time.Du
 
 // leaseLanes waits for no lane of another relay on PostgreSQL. So a relay that hangs in
 // its transaction doesn't cost the others their leases.
-func (t queueTx) leaseLanes(relay string, release []int, d time.Duration) (got outbox.Leases, err error) {
+func (t queueTx) leaseLanes(relay string, release []int, d time.Duration) (got outboxtable.Leases, err error) {
 	dialect := t.sql
 	relays, lanes, err := t.countRelays(relay, d)
 	if err != nil {
 		return got, err
 	}
-	got.Share = (outbox.Lanes + relays - 1) / relays
-	got.Missing = max(0, outbox.Lanes-lanes)
+	got.Share = (outboxtable.Lanes + relays - 1) / relays
+	got.Missing = max(0, outboxtable.Lanes-lanes)
 	if dialect.Kind == schema.MariaDB { // its searches wait for every locked row that they pass, so relays take turns
 		if _, err := t.lanes("ORDER BY lane FOR UPDATE"); err != nil {
 			return got, err
@@ -39,7 +39,7 @@ func (t queueTx) leaseLanes(relay string, release []int, d time.Duration) (got o
 	if err != nil {
 		return got, err
 	}
-	got.Lanes = slices.DeleteFunc(own, func(l outbox.Lane) bool { return slices.Contains(release, l.Number) })
+	got.Lanes = slices.DeleteFunc(own, func(l outboxtable.Lane) bool { return slices.Contains(release, l.Number) })
 	if err := t.setLanes(laneNumbers(got.Lanes), "leased_until = "+dialect.Later()+" WHERE", dialect.Duration(d)); err != nil {
 		return got, err
 	}
@@ -53,7 +53,7 @@ func (t queueTx) leaseLanes(relay string, release []int, d time.Duration) (got o
 		return got, err
 	}
 	for _, lane := range free {
-		got.Lanes = append(got.Lanes, outbox.Lane{Number: lane.Number, Token: lane.Token + 1})
+		got.Lanes = append(got.Lanes, outboxtable.Lane{Number: lane.Number, Token: lane.Token + 1})
 	}
 	return got, t.setLanes(laneNumbers(free), "token = token + 1, owner = ?, leased_until = "+dialect.Later()+" WHERE", relay, dialect.Duration(d))
 }
@@ -64,9 +64,9 @@ func laneIsFree(d query.Dialect) string {
 }
 
 // lanes selects lanes. rest follows the statement's FROM clause.
-func (t queueTx) lanes(rest string, args ...any) ([]outbox.Lane, error) {
-	return query.All(t.Query, func(rows *sql.Rows) (outbox.Lane, error) {
-		var lane outbox.Lane
+func (t queueTx) lanes(rest string, args ...any) ([]outboxtable.Lane, error) {
+	return query.All(t.Query, func(rows *sql.Rows) (outboxtable.Lane, error) {
+		var lane outboxtable.Lane
 		err := rows.Scan(&lane.Number, &lane.Token)
 		return lane, err
 	}, "SELECT lane, token FROM "+t.sql.Table(schema.OutboxLanes)+" "+rest, args...)
@@ -84,7 +84,7 @@ func (t queueTx) setLanes(lanes []int, set string, args ...any) error {
 // lockLeases returns those of the lanes that are leased, with their current tokens. No
 // other relay gets them until the transaction ends. Unless it must wait, PostgreSQL leaves
 // out a lane that is just being renewed.
-func (t queueTx) lockLeases(lanes []outbox.Lane, wait bool) ([]outbox.Lane, error) {
+func (t queueTx) lockLeases(lanes []outboxtable.Lane, wait bool) ([]outboxtable.Lane, error) {
 	d := t.sql
 	lock := d.ForUpdate()
 	if d.Kind == schema.PostgreSQL {
@@ -97,7 +97,7 @@ func (t queueTx) lockLeases(lanes []outbox.Lane, wait bool) ([]outbox.Lane, erro
 	return t.lanes("WHERE leased_until > "+d.Now()+" AND "+among+" ORDER BY lane"+lock, args...)
 }
 
-func laneNumbers(lanes []outbox.Lane) []int {
+func laneNumbers(lanes []outboxtable.Lane) []int {
 	ns := make([]int, len(lanes))
 	for i, lane := range lanes {
 		ns[i] = lane.Number
@@ -137,7 +137,7 @@ func (t queueTx) countRelays(relay string, d time.Duration) (relays, lanes int, 
 	return max(relays, 1), lanes, err
 }
 
-// Leave implements outbox.Queue. Like Lease, it locks the relay's row before the lanes.
+// Leave implements outboxtable.Queue. Like Lease, it locks the relay's row before the lanes.
 func (q Queue) Leave(ctx context.Context, relay string) error {
 	return q.own(ctx, "give back lanes", func(t queueTx) error {
 		if err := t.Exec("DELETE FROM "+t.sql.Table(schema.OutboxRelays)+" WHERE relay = ?", relay); err != nil {

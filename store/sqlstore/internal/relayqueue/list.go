@@ -7,26 +7,26 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-// Next implements outbox.Queue.
-func (q Queue) Next(ctx context.Context, lanes []outbox.Lane, after int64, limit int) (outbox.Page, error) {
+// Next implements outboxtable.Queue.
+func (q Queue) Next(ctx context.Context, lanes []outboxtable.Lane, after int64, limit int) (outboxtable.Page, error) {
 	return q.listPage(ctx, lanes, after, limit, "")
 }
 
-// NextOf implements outbox.Queue.
-func (q Queue) NextOf(ctx context.Context, lane outbox.Lane, key string, after int64, limit int) (outbox.Page, error) {
-	return q.listPage(ctx, []outbox.Lane{lane}, after, limit, " AND o.key_hash = ?", schema.HashKey(key))
+// NextOf implements outboxtable.Queue.
+func (q Queue) NextOf(ctx context.Context, lane outboxtable.Lane, key string, after int64, limit int) (outboxtable.Page, error) {
+	return q.listPage(ctx, []outboxtable.Lane{lane}, after, limit, " AND o.key_hash = ?", schema.HashKey(key))
 }
 
 // listPage lists waiting rows, without those of held keys. The number of examined rows
 // and the last one's position come with each row. If all rows were left out, they
 // come alone.
-func (q Queue) listPage(ctx context.Context, lanes []outbox.Lane, after int64, limit int, condition string, key ...any) (outbox.Page, error) {
-	p := outbox.Page{Last: after}
+func (q Queue) listPage(ctx context.Context, lanes []outboxtable.Lane, after int64, limit int, condition string, key ...any) (outboxtable.Page, error) {
+	p := outboxtable.Page{Last: after}
 	if len(lanes) == 0 || limit <= 0 {
 		return p, nil
 	}
@@ -53,7 +53,7 @@ ORDER BY l.position`, query.Args{
 	})
 	err := q.db.Read(ctx, scanListed(lanes, &p.Rows, (*query.Integer)(&examined), &last), text, args...)
 	if err != nil {
-		return outbox.Page{}, fmt.Errorf("sqlstore: outbox: list messages: %w", err)
+		return outboxtable.Page{}, fmt.Errorf("sqlstore: outbox: list messages: %w", err)
 	}
 	if last.Valid {
 		p.Last = last.Int64
@@ -63,9 +63,9 @@ ORDER BY l.position`, query.Args{
 }
 
 // ofLanes returns a condition and its arguments. It is empty for all lanes.
-func ofLanes(d query.Dialect, column string, lanes []outbox.Lane) (condition string, args []any) {
+func ofLanes(d query.Dialect, column string, lanes []outboxtable.Lane) (condition string, args []any) {
 	switch len(lanes) {
-	case outbox.Lanes:
+	case outboxtable.Lanes:
 		return "", nil
 	case 0: // a list can't be empty
 		return " AND 1 = 0", nil
@@ -100,7 +100,7 @@ func rowSize(d query.Dialect, t string) string {
 // scanListed returns a function that scans position, lane, topic, ordering key,
 // size and previous row, after the columns of others. It adds a row to the list if
 // the position is not NULL.
-func scanListed(lanes []outbox.Lane, to *[]*outbox.Row, others ...any) func(*sql.Rows) error {
+func scanListed(lanes []outboxtable.Lane, to *[]*outboxtable.Row, others ...any) func(*sql.Rows) error {
 	byNumber := lanesByNumber(lanes)
 	var (
 		position, before sql.NullInt64
@@ -112,7 +112,7 @@ func scanListed(lanes []outbox.Lane, to *[]*outbox.Row, others ...any) func(*sql
 		if err := rows.Scan(dest...); err != nil || !position.Valid {
 			return err
 		}
-		row := &outbox.Row{Position: position.Int64, Lane: byNumber[int(lane)], Size: int(size), Before: before.Int64}
+		row := &outboxtable.Row{Position: position.Int64, Lane: byNumber[int(lane)], Size: int(size), Before: before.Int64}
 		row.Message.Topic, row.Message.OrderingKey = readable(topic.String), readable(key.String)
 		*to = append(*to, row)
 		return nil
@@ -128,15 +128,15 @@ func readable(stored string) string {
 	return stored
 }
 
-func lanesByNumber(lanes []outbox.Lane) map[int]outbox.Lane {
-	byNumber := map[int]outbox.Lane{}
+func lanesByNumber(lanes []outboxtable.Lane) map[int]outboxtable.Lane {
+	byNumber := map[int]outboxtable.Lane{}
 	for _, lane := range lanes {
 		byNumber[lane.Number] = lane
 	}
 	return byNumber
 }
 
-// LastPosition implements outbox.BacklogQueue.
+// LastPosition implements outboxtable.Queue.
 func (q Queue) LastPosition(ctx context.Context) (last int64, err error) {
 	err = q.db.Read(ctx, query.Into(&last), "SELECT COALESCE(MAX(position), 0) FROM "+q.sql.Table(schema.OutboxMessages))
 	if err != nil {
@@ -149,10 +149,10 @@ func (q Queue) LastPosition(ctx context.Context) (last int64, err error) {
 // such rows is small enough for memory.
 const smallRow = 4 << 10
 
-// NextComplete implements outbox.BacklogQueue. Rows of held keys are listed too,
+// NextComplete implements outboxtable.Queue. Rows of held keys are listed too,
 // without their content: so the page's last row is the last one that was examined.
-func (q Queue) NextComplete(ctx context.Context, lanes []outbox.Lane, after, last int64, limit int) (outbox.Page, error) {
-	p := outbox.Page{Last: after}
+func (q Queue) NextComplete(ctx context.Context, lanes []outboxtable.Lane, after, last int64, limit int) (outboxtable.Page, error) {
+	p := outboxtable.Page{Last: after}
 	if len(lanes) == 0 || limit <= 0 {
 		return p, nil
 	}
@@ -167,7 +167,7 @@ func (q Queue) NextComplete(ctx context.Context, lanes []outbox.Lane, after, las
 		from = query.Clauses("FROM (SELECT * FROM "+table+" "+page+") m", keys)
 	}
 	var (
-		stored outbox.Row
+		stored outboxtable.Row
 		held   query.Integer
 	)
 	scan := scanRow(&stored, &held, (*query.Integer)(&stored.Size))
@@ -187,22 +187,22 @@ func (q Queue) NextComplete(ctx context.Context, lanes []outbox.Lane, after, las
 		", CASE WHEN m.position > k.allowed THEN 1 ELSE 0 END, "+rowSize(d, "m")+"\n"+from,
 		slices.Concat([]any{after, last}, args, []any{limit})...)
 	if err != nil {
-		return outbox.Page{}, fmt.Errorf("sqlstore: outbox: list messages: %w", err)
+		return outboxtable.Page{}, fmt.Errorf("sqlstore: outbox: list messages: %w", err)
 	}
-	slices.SortFunc(p.Rows, func(a, b *outbox.Row) int { return cmp.Compare(a.Position, b.Position) })
+	slices.SortFunc(p.Rows, func(a, b *outboxtable.Row) int { return cmp.Compare(a.Position, b.Position) })
 	p.More = examined == limit
 	return p, nil
 }
 
-// Read implements outbox.Queue.
-func (q Queue) Read(ctx context.Context, listed []*outbox.Row) ([]*outbox.Row, error) {
-	positions, byPosition := make([]int64, len(listed)), map[int64]*outbox.Row{}
+// Read implements outboxtable.Queue.
+func (q Queue) Read(ctx context.Context, listed []*outboxtable.Row) ([]*outboxtable.Row, error) {
+	positions, byPosition := make([]int64, len(listed)), map[int64]*outboxtable.Row{}
 	for i, row := range listed {
 		positions[i], byPosition[row.Position] = row.Position, row
 	}
 	var (
-		read   []*outbox.Row
-		stored outbox.Row
+		read   []*outboxtable.Row
+		stored outboxtable.Row
 	)
 	scan := scanRow(&stored)
 	d, table, atOnce := q.sql, q.sql.Table(schema.OutboxMessages), query.ReadAtOnce

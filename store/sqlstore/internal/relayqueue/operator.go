@@ -11,19 +11,19 @@ import (
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-// Rows implements outbox.OperatorQueue. It reads pages of 20 rows.
-func (q Queue) Rows(ctx context.Context, f outbox.Filter) iter.Seq2[*outbox.Row, error] {
+// Rows implements outboxtable.Queue. It reads pages of 20 rows.
+func (q Queue) Rows(ctx context.Context, f outboxtable.Filter) iter.Seq2[*outboxtable.Row, error] {
 	return q.rows(ctx, f, query.MessagePage, true)
 }
 
 // rows lists rows in pages, with or without their content.
-func (q Queue) rows(ctx context.Context, f outbox.Filter, page int, content bool) iter.Seq2[*outbox.Row, error] {
-	return query.Pages(f.Limit, page, func(n int) ([]*outbox.Row, error) {
+func (q Queue) rows(ctx context.Context, f outboxtable.Filter, page int, content bool) iter.Seq2[*outboxtable.Row, error] {
+	return query.Pages(f.Limit, page, func(n int) ([]*outboxtable.Row, error) {
 		rows, err := q.page(ctx, f, n, content)
 		if err != nil {
 			return nil, fmt.Errorf("sqlstore: outbox: list rows: %w", err)
@@ -35,7 +35,7 @@ func (q Queue) rows(ctx context.Context, f outbox.Filter, page int, content bool
 	})
 }
 
-func (q Queue) page(ctx context.Context, f outbox.Filter, n int, content bool) ([]*outbox.Row, error) {
+func (q Queue) page(ctx context.Context, f outboxtable.Filter, n int, content bool) ([]*outboxtable.Row, error) {
 	from, args, err := q.listedRows(ctx, f, n)
 	if err != nil {
 		return nil, err
@@ -45,9 +45,9 @@ func (q Queue) page(ctx context.Context, f outbox.Filter, n int, content bool) (
 	if !content {
 		columns = headColumns + ", '[]', NULL, " + d.Size("m.payload")
 	}
-	return query.All(query.Reader(ctx, q.db), func(rows *sql.Rows) (*outbox.Row, error) {
+	return query.All(query.Reader(ctx, q.db), func(rows *sql.Rows) (*outboxtable.Row, error) {
 		var (
-			row              outbox.Row
+			row              outboxtable.Row
 			errors           string
 			due, added, sent query.Instant
 		)
@@ -56,7 +56,7 @@ func (q Queue) page(ctx context.Context, f outbox.Filter, n int, content bool) (
 			row.Errors, err = schema.DecodeErrors(errors)
 		}
 		if row.State == "held" || row.State == "scheduled" {
-			row.State = outbox.Waiting
+			row.State = outboxtable.Waiting
 		}
 		row.Due = due.Time
 		row.AddedAt = added.Time
@@ -68,9 +68,9 @@ func (q Queue) page(ctx context.Context, f outbox.Filter, n int, content bool) (
 		" WHERE m.position = listed.position ORDER BY m.position", args...)
 }
 
-// Retry implements outbox.OperatorQueue.
-func (q Queue) Retry(ctx context.Context, position int64, by yekbar.Actor) error {
-	return q.act(ctx, audit.OutboxRetry, position, by, func(t queueTx, _ *yekbar.AuditEntry, key []byte) error {
+// Retry implements outboxtable.Queue.
+func (q Queue) Retry(ctx context.Context, position int64, version yekbar.Version, by yekbar.Actor) error {
+	return q.act(ctx, audit.OutboxRetry, position, version, by, func(t queueTx, _ *yekbar.AuditEntry, key []byte) error {
 		state, n := "'scheduled'", 0
 		if key != nil {
 			held, err := query.One(t.Query, []any{&n}, "SELECT 1 FROM "+t.sql.Table(schema.OutboxKeys)+" WHERE key_hash = ?"+t.sql.ForUpdate(), key)
@@ -90,10 +90,10 @@ func (q Queue) Retry(ctx context.Context, position int64, by yekbar.Actor) error
 	})
 }
 
-// Discard implements outbox.OperatorQueue. The audit log keeps a copy of the
+// Discard implements outboxtable.Queue. The audit log keeps a copy of the
 // message, for Restore.
-func (q Queue) Discard(ctx context.Context, position int64, by yekbar.Actor) error {
-	return q.act(ctx, audit.OutboxDiscard, position, by, func(t queueTx, e *yekbar.AuditEntry, key []byte) (err error) {
+func (q Queue) Discard(ctx context.Context, position int64, version yekbar.Version, by yekbar.Actor) error {
+	return q.act(ctx, audit.OutboxDiscard, position, version, by, func(t queueTx, e *yekbar.AuditEntry, key []byte) (err error) {
 		if e.Detail, err = t.copyOf(position); err != nil {
 			return err
 		}
@@ -110,7 +110,7 @@ func (q Queue) Discard(ctx context.Context, position int64, by yekbar.Actor) err
 // can't be decoded.
 func (t queueTx) copyOf(position int64) (detail []byte, err error) {
 	err = t.Query(func(rows *sql.Rows) error {
-		var row outbox.Row
+		var row outboxtable.Row
 		err := scanRow(&row)(rows)
 		if err == nil && row.Unreadable == nil {
 			detail, err = heldcopy.Encode(&yekbar.HeldMessage{MessageID: row.Message.ID, Message: row.Message, Fingerprint: row.Message.Fingerprint()})
@@ -120,7 +120,7 @@ func (t queueTx) copyOf(position int64) (detail []byte, err error) {
 	return detail, err
 }
 
-// Restore implements outbox.RestoreQueue.
+// Restore implements outboxtable.Queue.
 func (q Queue) Restore(ctx context.Context, messageID string, by yekbar.Actor) error {
 	discards := "action = '" + strings.Join(audit.With(audit.OutboxCopy), "' OR action = '") + "'"
 	moves := query.Quoted(audit.Where(audit.Action.MovesOutgoing))
@@ -139,7 +139,7 @@ func (q Queue) Restore(ctx context.Context, messageID string, by yekbar.Actor) e
 		if err != nil {
 			return err
 		}
-		insert, argsOf := Insert(q.sql, outbox.Addition{})
+		insert, argsOf := Insert(q.sql, outboxtable.Addition{})
 		return t.Exec(insert(1), argsOf(&h.Message)...)
 	})
 	if err == nil {
@@ -149,7 +149,7 @@ func (q Queue) Restore(ctx context.Context, messageID string, by yekbar.Actor) e
 }
 
 // act changes a row that was not sent, and records that in the audit log.
-func (q Queue) act(ctx context.Context, action string, position int64, by yekbar.Actor, change func(queueTx, *yekbar.AuditEntry, []byte) error) error {
+func (q Queue) act(ctx context.Context, action string, position int64, version yekbar.Version, by yekbar.Actor, change func(queueTx, *yekbar.AuditEntry, []byte) error) error {
 	err := q.db.Act(ctx, yekbar.AuditEntry{Action: action, By: by}, func(tx query.Tx, e *yekbar.AuditEntry) error {
 		t := queueTx{tx, q.sql}
 		var (
@@ -159,10 +159,10 @@ func (q Queue) act(ctx context.Context, action string, position int64, by yekbar
 		find := "SELECT key_hash, event_id FROM " + t.sql.Table(schema.OutboxMessages) + " WHERE position = ? AND state <> 'sent'"
 		found, err := query.One(t.Query, []any{&key, query.Encoded(&text)}, find, position)
 		if err == nil && !found {
-			err = outbox.ErrNoRow
+			err = outboxtable.ErrNoRow
 		}
-		if want := storage.WantedVersion(ctx); err == nil && want != "" {
-			err = t.checkVersion(position, key, want)
+		if err == nil && version != storage.AnyVersion {
+			err = t.checkVersion(position, key, version)
 		}
 		if err != nil {
 			return err
@@ -180,7 +180,7 @@ func (q Queue) act(ctx context.Context, action string, position int64, by yekbar
 // checkVersion locks a row and checks its version. It locks the row's ordering key
 // first, as a relay does.
 func (t queueTx) checkVersion(position int64, key []byte, want yekbar.Version) error {
-	d, row := t.sql, outbox.Row{}
+	d, row := t.sql, outboxtable.Row{}
 	_, err := query.One(t.Query, []any{new(int)}, query.Clauses("SELECT 1", "FROM "+d.Table(schema.OutboxKeys), "WHERE key_hash = ?", d.ForUpdate()), query.BytesOrNull(key))
 	if err == nil {
 		_, err = query.One(t.Query, []any{&row.State}, query.Clauses(

@@ -11,7 +11,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
@@ -19,17 +19,17 @@ import (
 type Queue struct {
 	db   query.DB
 	sql  query.Dialect
-	bell *outbox.Bell
+	bell *outboxtable.Bell
 }
 
 var (
-	_ outbox.BacklogQueue  = Queue{}
-	_ outbox.OperatorQueue = Queue{}
-	_ outbox.RestoreQueue  = Queue{}
+	_ outboxtable.Queue = Queue{}
+	_ outboxtable.Queue = Queue{}
+	_ outboxtable.Queue = Queue{}
 )
 
 // New returns the queue in a store's tables. It rings bell after each change by an operator.
-func New(db query.DB, d query.Dialect, bell *outbox.Bell) Queue {
+func New(db query.DB, d query.Dialect, bell *outboxtable.Bell) Queue {
 	return Queue{db, d, bell}
 }
 

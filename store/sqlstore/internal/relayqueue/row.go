@@ -7,7 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -18,7 +18,7 @@ var addedColumns = []string{
 }
 
 // Insert returns the statement that adds n messages, and the arguments for each.
-func Insert(d query.Dialect, a outbox.Addition) (text func(n int) string, argsOf func(*yekbar.Message) []any) {
+func Insert(d query.Dialect, a outboxtable.Addition) (text func(n int) string, argsOf func(*yekbar.Message) []any) {
 	state, due, when := "'waiting'", "NULL", []any(nil)
 	switch {
 	case a.After > 0:
@@ -47,7 +47,7 @@ func Insert(d query.Dialect, a outbox.Addition) (text func(n int) string, argsOf
 	}
 	return text, func(m *yekbar.Message) []any {
 		args := append(make([]any, 0, len(when)+len(addedColumns)), when...)
-		args = append(args, outbox.LaneOf(m), query.BytesOrNull(schema.HashKeyOrNil(m.OrderingKey)))
+		args = append(args, outboxtable.LaneOf(m), query.BytesOrNull(schema.HashKeyOrNil(m.OrderingKey)))
 		for _, v := range []string{m.Topic, m.OrderingKey, m.ID, m.Source, m.Type, m.Subject} {
 			args = append(args, schema.EncodeText(v))
 		}
@@ -64,7 +64,7 @@ const headColumns = "m.position, m.lane, m.attempts, m.topic, m.ordering_key, m.
 
 // scanRow returns a function that scans rowColumns into row, and more columns after
 // them. A relay calls it for each message, so it makes its destinations only once.
-func scanRow(row *outbox.Row, more ...any) func(*sql.Rows) error {
+func scanRow(row *outboxtable.Row, more ...any) func(*sql.Rows) error {
 	var (
 		header string
 		event  *string

@@ -9,16 +9,16 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/sql/sqlsize"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
-	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-// Settle implements outbox.Queue. It records all results or none: otherwise a
+// Settle implements outboxtable.Queue. It records all results or none: otherwise a
 // second try after an error would count some as lost.
-func (q Queue) Settle(ctx context.Context, settled []outbox.Settled, keep bool) (lost int, err error) {
-	var sent, notSent []outbox.Settled
+func (q Queue) Settle(ctx context.Context, settled []outboxtable.Settled, keep bool) (lost int, err error) {
+	var sent, notSent []outboxtable.Settled
 	for _, s := range settled {
 		if s.Sent {
 			sent = append(sent, s)
@@ -52,7 +52,7 @@ func (q Queue) Settle(ctx context.Context, settled []outbox.Settled, keep bool) 
 
 // sentPostgreSQL returns the one statement that does what [queueTx.sent] does, and
 // its arguments. EXISTS saves a search for each row as long as no key is held.
-func sentPostgreSQL(d query.Dialect, sent []outbox.Settled, keep bool) (text string, args []any) {
+func sentPostgreSQL(d query.Dialect, sent []outboxtable.Settled, keep bool) (text string, args []any) {
 	positions, ids := make([]int64, len(sent)), make([]any, len(sent))
 	for i, row := range sent {
 		positions[i], ids[i] = row.Position, schema.EncodeText(row.Message.ID)
@@ -77,7 +77,7 @@ SELECT pg_catalog.count(*) FROM sent`, []any{"{" + query.Numbers(positions) + "}
 
 // sent deletes sent rows, or keeps them. Keys that waited for one of the rows are
 // released. It returns how many rows matched.
-func (t queueTx) sent(sent []outbox.Settled, keep bool) (n int, err error) {
+func (t queueTx) sent(sent []outboxtable.Settled, keep bool) (n int, err error) {
 	if t.sql.Kind == schema.PostgreSQL {
 		text, args := sentPostgreSQL(t.sql, sent, keep)
 		_, err := query.One(t.Query, []any{&n}, text, args...)
@@ -129,7 +129,7 @@ func (t queueTx) sent(sent []outbox.Settled, keep bool) (n int, err error) {
 
 // notSent records the results of rows that were not sent, if the relay still has
 // their lane. It returns how many it recorded.
-func (t queueTx) notSent(settled []outbox.Settled) (n int, err error) {
+func (t queueTx) notSent(settled []outboxtable.Settled) (n int, err error) {
 	ours, errors, err := t.lockNotSent(settled)
 	if err == nil {
 		err = t.changeKeys(ours)
@@ -162,11 +162,11 @@ func (t queueTx) notSent(settled []outbox.Settled) (n int, err error) {
 // lockNotSent returns the results whose rows are still waiting in a lane of the relay, and
 // the rows' stored errors by position. It locks keys before their rows, as Wake does, so
 // that the two can't deadlock.
-func (t queueTx) lockNotSent(settled []outbox.Settled) (ours []outbox.Settled, errors map[int64]string, err error) {
+func (t queueTx) lockNotSent(settled []outboxtable.Settled) (ours []outboxtable.Settled, errors map[int64]string, err error) {
 	var (
 		d         = t.sql
 		positions []int64
-		lanes     []outbox.Lane
+		lanes     []outboxtable.Lane
 		keys      []any
 	)
 	for _, s := range settled {
@@ -212,15 +212,15 @@ func newestErrors(all []string) []string {
 	return all
 }
 
-func holdsKey(s outbox.Settled) bool { return s.Hold && s.Message.OrderingKey != "" }
+func holdsKey(s outboxtable.Settled) bool { return s.Hold && s.Message.OrderingKey != "" }
 
 // changeKeys holds the keys of rows that were not sent, or releases them. It does so in
 // rounds with one row of each key, because one statement can't change a key twice.
-func (t queueTx) changeKeys(settled []outbox.Settled) error {
+func (t queueTx) changeKeys(settled []outboxtable.Settled) error {
 	for len(settled) > 0 {
 		var (
 			hold, release [][]any
-			later         []outbox.Settled
+			later         []outboxtable.Settled
 			seen          = map[string]bool{}
 		)
 		for _, s := range settled {
@@ -282,7 +282,7 @@ func ReleaseKey(tx query.Tx, d query.Dialect, keyHash []byte, position int64) er
 	return queueTx{tx, d}.releaseKeys([]any{keyHash, position})
 }
 
-// Clean implements outbox.Queue.
+// Clean implements outboxtable.Queue.
 func (q Queue) Clean(ctx context.Context, keep time.Duration, limit int) (deleted int, more bool, err error) {
 	d, table := q.sql, q.sql.Table(schema.OutboxMessages)
 	before := sqltext.Once(d.Kind, d.Later())

@@ -8,20 +8,20 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-var _ outbox.SurveyQueue = Queue{}
+var _ outboxtable.Queue = Queue{}
 
-// Heads implements outbox.SurveyQueue.
-func (q Queue) Heads(ctx context.Context, f outbox.Filter) iter.Seq2[*outbox.Row, error] {
+// Heads implements outboxtable.Queue.
+func (q Queue) Heads(ctx context.Context, f outboxtable.Filter) iter.Seq2[*outboxtable.Row, error] {
 	return q.rows(ctx, f, query.HeadPage, false)
 }
 
-// Stats implements outbox.Queue.
-func (q Queue) Stats(ctx context.Context) (s outbox.Stats, err error) {
+// Stats implements outboxtable.Queue.
+func (q Queue) Stats(ctx context.Context) (s outboxtable.Stats, err error) {
 	d, table := q.sql, q.sql.Table(schema.OutboxMessages)
 	count := func(state string) string { return "(SELECT COUNT(*) FROM " + table + " WHERE state = '" + state + "')" }
 	first := func(state string) string {
@@ -34,7 +34,7 @@ func (q Queue) Stats(ctx context.Context) (s outbox.Stats, err error) {
 		", (SELECT COUNT(*) FROM "+q.sql.Table(schema.OutboxKeys)+"), (SELECT COUNT(*) FROM "+q.sql.Table(schema.OutboxRelays)+" WHERE seen_until > "+d.Now()+")"+
 		", "+first("waiting")+", "+first("held")+", "+d.Micros(d.Clock()))
 	if err != nil {
-		return outbox.Stats{}, fmt.Errorf("sqlstore: outbox: count messages: %w", err)
+		return outboxtable.Stats{}, fmt.Errorf("sqlstore: outbox: count messages: %w", err)
 	}
 	s.Waiting += heldRows
 	for _, at := range []query.Instant{waiting, held} {
@@ -49,8 +49,8 @@ func (q Queue) Stats(ctx context.Context) (s outbox.Stats, err error) {
 // look at each key.
 const manyKeys = 10_000
 
-// StatsUpTo implements outbox.SurveyQueue.
-func (q Queue) StatsUpTo(ctx context.Context, limit int) (s outbox.Stats, err error) {
+// StatsUpTo implements outboxtable.Queue.
+func (q Queue) StatsUpTo(ctx context.Context, limit int) (s outboxtable.Stats, err error) {
 	d, table, keys := q.sql, q.sql.Table(schema.OutboxMessages)+" m", q.sql.Table(schema.OutboxKeys)
 	count := func(from string) string {
 		return "(SELECT COUNT(*) FROM (SELECT 1 AS one FROM " + from + " " + d.FirstInIndex(limit) + ") some_rows)"
@@ -62,7 +62,7 @@ func (q Queue) StatsUpTo(ctx context.Context, limit int) (s outbox.Stats, err er
 
 	err = q.db.Read(ctx, query.Into(&s.HeldKeys), "SELECT "+count(keys))
 	if err != nil {
-		return outbox.Stats{}, fmt.Errorf("sqlstore: outbox: count blocked ordering keys: %w", err)
+		return outboxtable.Stats{}, fmt.Errorf("sqlstore: outbox: count blocked ordering keys: %w", err)
 	}
 	// Each order is that of the state's index.
 	waitingRows, heldRows := inState("waiting", "`waiting`")+" ORDER BY m.position", inState("held", "`waiting`")
@@ -91,7 +91,7 @@ func (q Queue) StatsUpTo(ctx context.Context, limit int) (s outbox.Stats, err er
 		"  "+d.Micros(d.Clock()),
 	))
 	if err != nil {
-		return outbox.Stats{}, fmt.Errorf("sqlstore: outbox: count messages: %w", err)
+		return outboxtable.Stats{}, fmt.Errorf("sqlstore: outbox: count messages: %w", err)
 	}
 	s.Waiting = min(s.Waiting+heldCount, int64(limit))
 	for _, at := range []query.Instant{waiting, held} {
@@ -103,7 +103,7 @@ func (q Queue) StatsUpTo(ctx context.Context, limit int) (s outbox.Stats, err er
 }
 
 // listedRows selects the positions of the first n rows of a filter.
-func (q Queue) listedRows(ctx context.Context, f outbox.Filter, n int) (text string, args []any, err error) {
+func (q Queue) listedRows(ctx context.Context, f outboxtable.Filter, n int) (text string, args []any, err error) {
 	d, table := q.sql, q.sql.Table(schema.OutboxMessages)+" m"
 	var w query.Where
 	w.Equal("m.topic", schema.EncodeText(f.Topic))
@@ -122,11 +122,11 @@ func (q Queue) listedRows(ctx context.Context, f outbox.Filter, n int) (text str
 		return "SELECT m.position FROM " + conditions + " ORDER BY " + position + " LIMIT " + strconv.Itoa(n)
 	}
 	switch f.State {
-	case outbox.Waiting, outbox.Scheduled:
+	case outboxtable.Waiting, outboxtable.Scheduled:
 	case "":
 		text = first(table+" WHERE 1 = 1", "m.position")
 		return text, args, nil
-	case outbox.Dead, outbox.Sent:
+	case outboxtable.Dead, outboxtable.Sent:
 		text = first(table+" WHERE m.state = '"+string(f.State)+"'", "m.position")
 		return text, args, nil
 	default:
@@ -152,7 +152,7 @@ func (q Queue) listedRows(ctx context.Context, f outbox.Filter, n int) (text str
 			scheduled = held
 		}
 	}
-	if f.State == outbox.Scheduled {
+	if f.State == outboxtable.Scheduled {
 		text = first(table+" WHERE m.state = 'scheduled'", scheduled)
 		return text, args, err
 	}

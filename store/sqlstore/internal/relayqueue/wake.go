@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/yekbar-go/yekbar/outbox"
+	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -33,8 +33,8 @@ func wakeLimits(d query.Dialect) (rows, keys int) {
 	return 1000, 100
 }
 
-// Wake implements outbox.Queue. It begins a transaction only if something is due.
-func (q Queue) Wake(ctx context.Context, lanes []outbox.Lane) (woken outbox.Woken, err error) {
+// Wake implements outboxtable.Queue. It begins a transaction only if something is due.
+func (q Queue) Wake(ctx context.Context, lanes []outboxtable.Lane) (woken outboxtable.Woken, err error) {
 	d := q.sql
 	var rowsDue, keysDue bool
 	inLanes, args := ofLanes(d, "lane", lanes)
@@ -92,7 +92,7 @@ func (t queueTx) makeWaiting(positions []int64) error {
 }
 
 // list adds the rows at the positions to a list, without those of held keys.
-func (t queueTx) list(lanes []outbox.Lane, positions []int64, to *[]*outbox.Row) error {
+func (t queueTx) list(lanes []outboxtable.Lane, positions []int64, to *[]*outboxtable.Row) error {
 	if len(positions) == 0 {
 		return nil
 	}
@@ -123,9 +123,9 @@ type heldKey struct {
 
 // lockDueKeys locks the keys whose time has come, in those lanes whose lease still lasts.
 // due has the statement's FROM and WHERE clauses.
-func (t queueTx) lockDueKeys(lanes []outbox.Lane, due string) ([]heldKey, error) {
+func (t queueTx) lockDueKeys(lanes []outboxtable.Lane, due string) ([]heldKey, error) {
 	leased, err := t.lockLeases(lanes, false)
-	lanes = slices.DeleteFunc(slices.Clone(lanes), func(l outbox.Lane) bool { return l.Token != 0 && !slices.Contains(leased, l) })
+	lanes = slices.DeleteFunc(slices.Clone(lanes), func(l outboxtable.Lane) bool { return l.Token != 0 && !slices.Contains(leased, l) })
 	if err != nil || len(lanes) == 0 {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -82,7 +83,7 @@ func (r Reporter) readRegistered(ctx context.Context, statusOf statusFunc) error
 		"FROM "+r.sql.Table(schema.Consumers)+" c",
 		"LEFT JOIN "+r.sql.Table(schema.Attempts)+" a ON a.consumer_name = c.consumer_name AND a.message_id = ?",
 		"WHERE c.renamed_to IS NULL",
-	), yekbar.SelfPauseID)
+	), storage.SelfPauseID)
 }
 
 func latest(a, b time.Time) time.Time {

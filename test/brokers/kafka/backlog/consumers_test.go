@@ -12,7 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
-	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -20,7 +20,7 @@ import (
 // runYekbar does a job with default workers.
 func runYekbar(ctx context.Context, j job, _ <-chan string) error {
 	if j.Database == "" {
-		return runWorkers(ctx, j, memstore.New())
+		return runWorkers(ctx, j, memtest.New())
 	}
 	pool, err := openPool(ctx, j.Database)
 	if err != nil {

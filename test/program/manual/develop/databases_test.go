@@ -15,7 +15,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
@@ -63,7 +63,7 @@ func openOwnPool(ctx context.Context, t *testing.T) error {
 	defer pool.Close()
 
 	store := pgxstore.New(pool, pgxstore.Config{Isolation: pgx.Serializable})
-	return errors.Join(store.PoolGuarded(), tryStore(ctx, t, store))
+	return errors.Join(whole.Backend(store).PoolGuarded(), tryStore(ctx, t, store))
 }
 
 func openPostgreSQL(ctx context.Context, t *testing.T) error {
@@ -112,7 +112,7 @@ func openSQLite(ctx context.Context, t *testing.T) error {
 }
 
 func tryStore[Tx any](ctx context.Context, t *testing.T, store yekbar.Store[Tx]) error {
-	if err := store.(storage.Migrator).Migrate(ctx); err != nil {
+	if err := whole.SQLOf(store).Migrate(ctx); err != nil {
 		return err
 	}
 	wantAppliedOnce(t, store)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
@@ -212,7 +213,7 @@ func performOnce(t *testing.T, store *memstore.Store, e *effect.Effect[*memstore
 			case h.State == yekbar.StateDead:
 				return h.Reason
 			case h.Reason == yekbar.ReasonDelayed && h.Due.Sub(h.At) > 10*time.Minute:
-				store.Later(25 * time.Hour)
+				memtest.Of(store).Later(25 * time.Hour)
 			}
 		}
 	}
