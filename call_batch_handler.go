@@ -31,10 +31,10 @@ func transactBatch[Tx any](s Store[Tx], h BatchHandler[Tx]) transactFunc {
 		}
 		ctx = WithCause(ctx, cause)
 
-		err = protect(ctx, a.hangs, a.handlerCall(), func() error {
-			end := handling.Begin(ctx, onlyMessage, a.limit())
+		err = a.protect(ctx, a.handlerCall(), func() error {
+			end := handling.Begin(a.worker, onlyMessage, a.limit())
 			defer end()
-			err := a.handlerScope(ctx).run(func(ctx context.Context) error {
+			err := a.handlerTx.HandlerScope(ctx).Run(func(ctx context.Context) error {
 				return h(handling.Wrap(ctx), tx, messages)
 			})
 
@@ -45,7 +45,7 @@ func transactBatch[Tx any](s Store[Tx], h BatchHandler[Tx]) transactFunc {
 			}
 			return first.requireEntity(first.acceptIgnored(err))
 		})
-		err = a.checkRefusal(err)
+		err = a.handlerTx.CheckRefusal(err)
 		if err := a.watch.EndMessage(err); err != nil {
 			return a.translateBatchError(err, order)
 		}

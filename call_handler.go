@@ -18,7 +18,7 @@ func transactEach[Tx any](s Store[Tx], h ResultHandler[Tx]) transactFunc {
 
 		// index is declared outside the loop, so that it names the failed item after a panic too.
 		index := 0
-		err = protect(ctx, a.hangs, a.handlerCall(), func() error {
+		err = a.protect(ctx, a.handlerCall(), func() error {
 			for _, index = range order {
 				handle := func() error { return callHandler(ctx, tx, h, a, index) }
 				if err := calls.call(ctx, index, handle); err != nil {
@@ -66,8 +66,8 @@ func callHandler[Tx any](ctx context.Context, tx Tx, h ResultHandler[Tx], a *att
 	a.watch.BeginMessage(index)
 	it.given = it.storable.handlerCopy()
 	var value []byte
-	err := a.handlerScope(ctx).run(func(ctx context.Context) (err error) {
-		end := handling.Begin(ctx, it.message, a.timeout)
+	err := a.handlerTx.HandlerScope(ctx).Run(func(ctx context.Context) (err error) {
+		end := handling.Begin(a.worker, it.message, a.timeout)
 		defer end()
 		value, err = h(handling.Wrap(ctx), tx, it.given)
 		return err
@@ -78,7 +78,7 @@ func callHandler[Tx any](ctx context.Context, tx Tx, h ResultHandler[Tx], a *att
 	// returned after the end of its context.
 	err = it.acceptIgnored(err)
 	err = it.requireEntity(err)
-	err = a.checkRefusal(err)
+	err = a.handlerTx.CheckRefusal(err)
 	err = a.watch.EndMessage(err)
 	if err == nil {
 		err = ctx.Err()

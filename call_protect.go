@@ -11,11 +11,11 @@ import (
 
 // protect calls fn, which runs the user's code. If fn panics or calls runtime.Goexit, the error is a
 // *PanicError. call describes fn for the warning that it doesn't return.
-func protect(ctx context.Context, hangs *hang.Watch, call hang.Call, fn func() error) error {
+func (a *attempt) protect(ctx context.Context, call hang.Call, fn func() error) error {
 	// A worker replaces a goroutine that ends, and notices a function that doesn't return. So fn can
 	// run in the worker's goroutine, which saves two switches for each message.
-	if worker := handling.WatcherOf(ctx); worker != nil {
-		return callHere(ctx, worker, fn)
+	if a.worker != nil {
+		return callHere(ctx, a.worker, fn)
 	}
 
 	// runtime.Goexit would end the goroutine of any other caller, so fn gets a new goroutine.
@@ -23,13 +23,13 @@ func protect(ctx context.Context, hangs *hang.Watch, call hang.Call, fn func() e
 		handling.GrowStack(0)
 		return fn()
 	}, newPanicError)
-	return hangs.Await(ctx, call, result)
+	return a.hangs.Await(ctx, call, result)
 }
 
 // protectPure is protect for a function that doesn't use the database. ctx need not have a deadline.
-func protectPure(ctx context.Context, hangs *hang.Watch, call hang.Call, fn func() error) error {
-	if w := handling.WatcherOf(ctx); w != nil {
-		return callHere(ctx, w, fn)
+func protectPure(ctx context.Context, worker handling.Watcher, hangs *hang.Watch, call hang.Call, fn func() error) error {
+	if worker != nil {
+		return callHere(ctx, worker, fn)
 	}
 	return callInGoroutine(func() (err error) {
 		hangs.Run(call, func() { err = fn() })

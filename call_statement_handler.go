@@ -41,7 +41,7 @@ func (a *attempt) collectStatements(ctx context.Context, h StatementHandler) ([]
 
 	// index is declared outside the loop, so that it names the failed item after a panic too.
 	index := 0
-	err := protect(handlerCtx, a.hangs, a.handlerCall(), func() (err error) {
+	err := a.protect(handlerCtx, a.handlerCall(), func() (err error) {
 		for index = range statements {
 			statements[index], err = a.statementsOf(handlerCtx, h, a.items[index])
 			if err != nil {
@@ -62,8 +62,8 @@ func (a *attempt) statementsOf(ctx context.Context, h StatementHandler, it *item
 		statements []Statement
 		tenantErr  error
 	)
-	err := a.statementScope(WithCause(ctx, it.cause())).run(func(scoped context.Context) (err error) {
-		end := handling.Begin(scoped, it.message, a.limit())
+	err := a.handlerTx.StatementScope(WithCause(ctx, it.cause())).Run(func(scoped context.Context) (err error) {
+		end := handling.Begin(a.worker, it.message, a.limit())
 		defer end()
 
 		tenantErr = a.config.checkTenant(ctx, it.shown)
@@ -77,7 +77,7 @@ func (a *attempt) statementsOf(ctx context.Context, h StatementHandler, it *item
 	}
 
 	err = it.acceptIgnored(err)
-	err = a.checkRefusal(err)
+	err = a.handlerTx.CheckRefusal(err)
 	if err != nil || it.ignored {
 		return nil, err
 	}

@@ -2,12 +2,15 @@ package yekbar
 
 import "slices"
 
-// WithoutCredentials returns m, or a copy without the headers that m.Credentials names. That is the
-// message that a handler gets, and that is stored if it is parked or dead.
+// Storable returns a copy of m as it is stored if it is parked or dead. The copy lacks the headers that
+// m.Credentials names, as the message that a handler gets does.
 //
 // A header stays if Config.ID, Scope, Type, OrderingKey or Ignore would give another result without
 // it. These functions read a parked message again, which must not turn it into another message.
-func (c *Consumer[Tx]) WithoutCredentials(m *Message) *Message {
+func (c *Consumer[Tx]) Storable(m *Message) *Message { return c.withoutCredentials(m).storedForm() }
+
+// withoutCredentials returns m, or a copy without the credentials that the Config doesn't need.
+func (c *Consumer[Tx]) withoutCredentials(m *Message) *Message {
 	if len(m.Credentials) == 0 {
 		return m
 	}

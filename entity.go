@@ -93,7 +93,7 @@ func (e Entity) VersionText() string {
 // with [ErrIgnored]. Otherwise the handler's change is rolled back, and the message is dead.
 func EntityFromJSON(nameField, versionField string) EntityFunc {
 	return func(m *Message) (Entity, error) {
-		values, err := jsonValues(m.Payload, nameField, versionField)
+		values, err := jsonValues(m, nameField, versionField)
 		if err != nil {
 			return Entity{}, err
 		}

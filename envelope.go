@@ -157,9 +157,9 @@ func isGlobal(scope func(*Message) string) bool {
 	return sameFunc(scope, ScopeGlobal)
 }
 
-// Envelope is for stores. It returns the Claim.Envelope for the claim of a held message.
+// Envelope returns the Claim.Envelope that is stored with the claim of a held message.
 func (h *HeldMessage) Envelope() []byte {
-	return new(Config).envelopeFor(&h.Message, h.Fingerprint)
+	return new(Config).envelopeFor(h.storedMessage(), h.Fingerprint)
 }
 
 // replace lets the claim take the place of an ignored message's claim, which has this note.

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"unicode/utf8"
 
 	"github.com/yekbar-go/yekbar/internal/text/jsonscan"
@@ -17,7 +18,7 @@ import (
 // [Field.ID] for Config.ID. It returns "" if the message needs none. After an error the message is
 // dead, except with Config.Tenant.
 //
-// It is called several times for a message, also outside of Config.Timeout. So it must be
+// It may be called several times for a message, also outside of Config.Timeout. So it must be
 // quick, depend on the message alone, and not change it.
 type Field func(*Message) (string, error)
 
@@ -97,7 +98,7 @@ func (paths jsonField) read(m *Message) (string, error) {
 		return paths.place(), nil
 	}
 
-	values, err := jsonValues(m.Payload, paths...)
+	values, err := jsonValues(m, paths...)
 	if err != nil && !isGarbled(err) {
 		return "", err
 	}
@@ -118,11 +119,11 @@ var commaEscaper = strings.NewReplacer(`\`, `\\`, `,`, `\,`)
 
 // jsonValues returns the value of each path. If the error is errGarbled, it still returns
 // the values.
-func jsonValues(payload []byte, paths ...string) (values []string, err error) {
+func jsonValues(m *Message, paths ...string) (values []string, err error) {
 	const noText = "the field %q is neither a string nor a number"
 
-	text := jsonscan.Unframe(payload)
-	if !json.Valid(text) {
+	text := jsonscan.Unframe(m.Payload)
+	if !m.hasValidJSON(text) {
 		problem := fmt.Sprintf("the payload is not JSON%s, so the field %q can't be read", whyNotJSON(text), paths[0])
 		if len(text) == 0 {
 			return nil, absentError(problem)
@@ -155,6 +156,26 @@ func jsonValues(payload []byte, paths ...string) (values []string, err error) {
 		return values, nil
 	}
 	return values, err
+}
+
+// A jsonCheck remembers that a payload is valid JSON, so that it is checked once for all fields.
+type jsonCheck struct {
+	payload []byte
+	isValid atomic.Bool
+}
+
+// hasValidJSON reports whether text, which is the payload of m without its frame, is valid JSON.
+func (m *Message) hasValidJSON(text []byte) bool {
+	// A user's function may pass on a copy of the message with another payload.
+	check := m.notes.json
+	if check == nil || !sameSlice(check.payload, m.Payload) {
+		return json.Valid(text)
+	}
+
+	if !check.isValid.Load() {
+		check.isValid.Store(json.Valid(text))
+	}
+	return check.isValid.Load()
 }
 
 // whyNotJSON returns a remark for the error of an invalid text, or "".

@@ -32,9 +32,9 @@ func AttemptOf(ctx context.Context, m *Message) (number int, last bool) {
 		cause = it.cause()
 	}
 
-	worker := handling.WatcherOf(ctx)
+	worker := handling.WatcherOf(ctx, cause.Consumer)
 	if worker == nil || cause.MessageID == "" {
 		return 0, false
 	}
-	return worker.TellAttempt(cause.Consumer, cause.MessageID)
+	return worker.TellAttempt(cause.MessageID)
 }

@@ -19,9 +19,9 @@ const adaptiveTurnWait = time.Second
 // must wait for its turn. For all other callers, the consumer decides.
 func (c *Consumer[Tx]) tryTogether(ctx context.Context, items []*item) error {
 	way := handling.Fixed
-	worker := handling.WatcherOf(ctx)
+	worker := items[0].worker
 	if worker != nil {
-		way, _ = worker.BatchWay(c.name)
+		way, _ = worker.BatchWay()
 	}
 
 	switch way {
@@ -38,7 +38,7 @@ func (c *Consumer[Tx]) tryTogether(ctx context.Context, items []*item) error {
 // lock (see Claim.Yield). The worker is told about that, and about any other transient error.
 func (c *Consumer[Tx]) tryAdaptive(ctx context.Context, worker handling.Watcher, items []*item) error {
 	// The worker is asked again, because its answer may have changed during the wait for a turn.
-	way, yield := worker.BatchWay(c.name)
+	way, yield := worker.BatchWay()
 	if way == handling.Singly {
 		return errDivide
 	}

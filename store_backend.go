@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"iter"
 	"time"
+
+	"github.com/yekbar-go/yekbar/internal/run/handlertx"
 )
 
 // The whole contract of stores is in the package internal/storage, which imports this package. So
@@ -15,7 +17,7 @@ type backend interface {
 	Validate() error
 	Check(ctx context.Context) error
 	PoolGuarded() error
-	poolComparer
+	handlertx.Pools
 
 	Claim(ctx context.Context, consumer, messageID string) (Claimed, error)
 	Hold(ctx context.Context, h *HeldMessage, version Version) (held bool, err error)

@@ -13,7 +13,7 @@ func (c *Consumer[Tx]) Tenant(m *Message) (tenant string) {
 
 	var readErr error
 	panicked := permanentIfPanics(func() error {
-		tenant, readErr = c.config.Tenant(m.withoutInnerHeaders())
+		tenant, readErr = c.config.Tenant(m.forUsers())
 		return nil
 	})
 	if panicked != nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/handlertx"
 	"github.com/yekbar-go/yekbar/internal/run/patience"
 	"github.com/yekbar-go/yekbar/internal/run/weakmap"
 	"github.com/yekbar-go/yekbar/internal/storage"
@@ -64,7 +65,7 @@ func (s *queuedStore[Tx]) Attempt(ctx context.Context, claims []yekbar.Claim, fn
 	return s.Store.Attempt(ctx, claims, func(ctx context.Context, tx Tx, fresh []int) error {
 		// A function that is stuck must not keep its turn, because the pool may get its connection back.
 		// This context ends after Config.Timeout.
-		ctx = yekbar.Connected(ctx)
+		ctx = handlertx.Connected(ctx)
 		stop := context.AfterFunc(ctx, leave)
 		defer stop()
 		return fn(ctx, tx, fresh)

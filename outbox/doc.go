@@ -29,9 +29,8 @@
 //   - Another process publishes, such as yekbar relay: service.Service.OutboxWithoutRelay.
 //   - Your program doesn't use the package service: [New], [NewRelay] and [Relay.Run].
 //
-// Any number of relays may run side by side. [Backend], [Session], [Queue] and the
-// types that they use are for authors of stores and of operators' tools. To read the
-// relay's code, begin with the overview in relay.go.
+// Any number of relays may run side by side. To read the relay's code, begin with the overview in
+// relay.go.
 //
 // # Guarantees
 //

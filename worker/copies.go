@@ -87,9 +87,9 @@ func (w *Worker) waitForOther(j *job, pause time.Duration) jobResult {
 }
 
 // ClaimWait implements handling.Watcher.
-func (a *attempt) ClaimWait(consumer string, usual time.Duration) time.Duration {
+func (a *attempt) ClaimWait(usual time.Duration) time.Duration {
 	first := a.jobs[0]
-	if consumer != a.w.consumer.Name() || first.parked != nil {
+	if first.parked != nil {
 		return usual
 	}
 

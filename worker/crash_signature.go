@@ -26,7 +26,7 @@ func signatureID(j *job) string {
 // leaseShowsCrashes reports whether a redelivery of the job can show that its process has ended.
 func (w *Worker) leaseShowsCrashes(j *job) bool {
 	hasExtendableLease := j.parked == nil && w.caps.Extendable && w.caps.Lease > 0
-	return hasExtendableLease && w.hasPlace(j) && w.claimTester != nil
+	return hasExtendableLease && w.hasPlace(j)
 }
 
 // signStartRecord signs the start record that the attempt has written for a job. If that fails, a
@@ -71,7 +71,7 @@ func (w *Worker) findSignature(ctx context.Context, j *job) bool {
 		return false
 	}
 
-	// An AttemptStore has no method that only reads. If Start finds nothing, it leaves a record.
+	// The store has no method that only reads attempts. If Start finds nothing, it leaves a record.
 	signature, err := w.store.Start(ctx, w.consumer.Name(), signatureID(j), expiresAtOnce)
 	j.signed = !signature.Running
 	return err == nil && signature.Running

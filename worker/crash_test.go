@@ -113,7 +113,7 @@ func TestCrashes(t *testing.T) {
 		}},
 		{"a crash before COMMIT is noticed as soon as the message is delivered again", func(t *testing.T, twin bool) error {
 			l := newLab(t, nil)
-			l.hideLook = twin
+			l.hidePlaces = twin
 			defer sleep(5 * time.Minute) // until the killed processes have ended
 			publish(t, l.broker, messages(1)...)
 			l.useUp(1)
@@ -165,9 +165,9 @@ func TestCrashes(t *testing.T) {
 			runFor(10 * time.Minute)
 			return errors.Join(stop(), stopQuick(), l.appliedOnce("m-1"))
 		}},
-		{"if the worker can't look at the claim, a start counts as a crash after StartTimeout", func(t *testing.T, twin bool) error {
+		{"if the broker's deliveries have no places, a start counts as a crash after StartTimeout", func(t *testing.T, twin bool) error {
 			l := newLab(t, nil)
-			l.hideLook = true
+			l.hidePlaces = true
 			publish(t, l.broker, messages(1)...)
 			l.useUp(1)
 			yc := yekbar.Config{Timeout: 30 * time.Second}
@@ -194,7 +194,7 @@ func TestCrashes(t *testing.T) {
 		}},
 		{"after a crash that followed COMMIT, the next delivery is acknowledged at once", func(t *testing.T, twin bool) error {
 			l := newLab(t, nil)
-			l.hideLook = true
+			l.hidePlaces = true
 			defer sleep(5 * time.Minute) // until the killed processes have ended
 			publish(t, l.broker, messages(1)...)
 			l.useUp(1)
@@ -212,6 +212,7 @@ func TestCrashes(t *testing.T) {
 			}
 			// One second is enough, although StartTimeout is 105 s.
 			l.changeDatabase = func(d *database) { d.findsNoClaim = twin }
+			l.hideClaims = twin
 			p := l.start(applyAll, yekbar.Config{}, worker.Config{})
 			runFor(time.Second)
 			if c := l.broker.Counts(topic); c.Acked != 1 {

@@ -196,7 +196,7 @@ func TestWaitingForAnotherProcessUsesNoDeliveries(t *testing.T) {
 
 	onBroker(t, "killed processes whose start is still recorded", limited, func(l *lab) {
 		l.hideLimit = true
-		l.hideLook = true
+		l.hidePlaces = true
 		ms := l.send("m", 1)
 		yc := yekbar.Config{Timeout: time.Minute}
 		for range 3 {

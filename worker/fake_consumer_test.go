@@ -2,11 +2,14 @@ package worker_test
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
@@ -31,8 +34,33 @@ func (p *fakeConsumer) Retention() time.Duration { return yekbar.KeepForever }
 func (p *fakeConsumer) Config() yekbar.Config                      { return yekbar.Config{} }
 func (p *fakeConsumer) Describe(m *yekbar.Message) *yekbar.Message { return m }
 func (p *fakeConsumer) Tenant(*yekbar.Message) string              { return "" }
+func (p *fakeConsumer) Storable(m *yekbar.Message) *yekbar.Message { return m }
+func (p *fakeConsumer) Ignores(*yekbar.Message) bool               { return false }
 
-func (p *fakeConsumer) WithoutCredentials(m *yekbar.Message) *yekbar.Message { return m }
+func (p *fakeConsumer) DescribeHeld(h *yekbar.HeldMessage) *yekbar.Message { return new(h.Message) }
+
+func (p *fakeConsumer) Warnings() []yekbar.Warning { return nil }
+func (p *fakeConsumer) WhyAlone() error            { return nil }
+
+func (p *fakeConsumer) Check(ctx context.Context) error {
+	return must.Get(storage.Of(p.usedStore())).Check(ctx)
+}
+
+func (p *fakeConsumer) FindClaim(ctx context.Context, m *yekbar.Message) (yekbar.Claimed, error) {
+	claim, err := p.Identify(m)
+	if err != nil {
+		return yekbar.Claimed{}, err
+	}
+	return must.Get(storage.Of(p.usedStore())).Claim(ctx, claim.Consumer, claim.MessageID)
+}
+
+func (p *fakeConsumer) Look(ctx context.Context, m *yekbar.Message) (claimed bool, err error) {
+	_, err = p.FindClaim(ctx, m)
+	if errors.Is(err, yekbar.ErrNoClaim) {
+		return false, nil
+	}
+	return err == nil, err
+}
 
 func (p *fakeConsumer) Identify(m *yekbar.Message) (yekbar.Claim, error) {
 	id, err := m.Identity()

@@ -35,7 +35,8 @@ type lab struct {
 
 	// These make something wrong in the processes that start afterwards.
 	changeDatabase func(*database)
-	hideLook       bool // the worker can't ask whether a transaction has a message's claim
+	hidePlaces     bool // the worker can't tell a redelivery from another copy of the message
+	hideClaims     bool // Look finds no claim
 	hideKey        bool // the worker doesn't learn the key that yekbar.Config.OrderingKey reads
 	hideLimit      bool // the worker doesn't know after how many deliveries the broker gives up
 }
@@ -70,13 +71,13 @@ func (l *lab) open(h handler, yc yekbar.Config, wc worker.Config) (*process, err
 	// the simulation run workers with these writes.
 	wc.NoMinutes = true
 	var processor worker.Processor = consumer
-	if l.hideLook {
-		processor = struct{ worker.Processor }{consumer} // has only the methods of the interface
+	if l.hideClaims {
+		processor = wrongLook{consumer}
 	}
 	if l.hideKey {
 		processor = keylessProcessor{consumer}
 	}
-	p.w, err = worker.New(&killableSource{l.broker.Source(topic), p.killed, l.hideLimit, l.places}, processor, wc)
+	p.w, err = worker.New(&killableSource{l.broker.Source(topic), p.killed, l.hideLimit, l.hidePlaces, l.places}, processor, wc)
 	return p, err
 }
 
@@ -356,9 +357,10 @@ func (d *database) SavePositions(ctx context.Context, consumer string, positions
 // was killed, it does nothing more.
 type killableSource struct {
 	broker.Source
-	killed    *atomic.Bool
-	hideLimit bool
-	places    string
+	killed     *atomic.Bool
+	hideLimit  bool
+	hidePlaces bool
+	places     string
 }
 
 // Unwrap hides the other abilities of membroker on purpose.
@@ -370,6 +372,9 @@ func (s *killableSource) Capabilities() broker.Capabilities {
 	c := s.Source.Capabilities()
 	if s.hideLimit {
 		c.MaxAttempts = 0
+	}
+	if s.hidePlaces {
+		c.StableID = false
 	}
 	return c
 }

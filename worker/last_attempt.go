@@ -18,11 +18,8 @@ import (
 // gives such a message another attempt, even if its failure shows that it has none left.
 
 // TellAttempt implements handling.Watcher.
-func (a *attempt) TellAttempt(consumer, messageID string) (number int, last bool) {
+func (a *attempt) TellAttempt(messageID string) (number int, last bool) {
 	w := a.w
-	if consumer != w.consumer.Name() {
-		return 0, false
-	}
 
 	// A batch may have several copies of the message. A parked message runs alone, and may be
 	// held under another ID than that of its claim.

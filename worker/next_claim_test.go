@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
+	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -31,7 +32,7 @@ func (s *askingStore) Attempt(ctx context.Context, claims []yekbar.Claim, fn fun
 		}
 		sleep(time.Millisecond)
 		id := claims[0].MessageID
-		if next, ok := yekbar.NextClaim(txCtx, claims[0]); ok {
+		if next, ok := storage.NextClaim(txCtx, claims[0]); ok {
 			s.commits = append(s.commits, id+">"+next.MessageID)
 		} else {
 			s.commits = append(s.commits, id)

@@ -63,6 +63,8 @@ func warnsOf(all []yekbar.Warning, text string) bool {
 // A keylessProcessor hides Config.OrderingKey from its worker.
 type keylessProcessor struct{ worker.Processor }
 
+func (keylessProcessor) DescribeHeld(h *yekbar.HeldMessage) *yekbar.Message { return &h.Message }
+
 func (keylessProcessor) Config() yekbar.Config                      { return yekbar.Config{} }
 func (keylessProcessor) Describe(m *yekbar.Message) *yekbar.Message { return m }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/testrun"
+	"github.com/yekbar-go/yekbar/internal/run/handlertx"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/push"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -60,7 +61,7 @@ func (a *claimsAhead) commit(ctx context.Context, committing yekbar.Claim) {
 		return
 	}
 
-	next, ok := yekbar.NextClaim(ctx, committing)
+	next, ok := storage.NextClaim(ctx, committing)
 	if !ok || next.FromParked != committing.FromParked {
 		return
 	}
@@ -93,7 +94,7 @@ func (s distantStore) Attempt(ctx context.Context, cs []yekbar.Claim, fn func(co
 	}
 
 	err = s.withTrips(ctx, trips, func() error {
-		claimed, err = s.Store.Attempt(yekbar.Connected(ctx), cs, fn)
+		claimed, err = s.Store.Attempt(handlertx.Connected(ctx), cs, fn)
 		return err
 	})
 	return claimed, err

@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/run/handlertx"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -50,7 +51,7 @@ func (s *pooledStore) withConnection(ctx context.Context, use func() error) erro
 
 func (s *pooledStore) Attempt(ctx context.Context, cs []yekbar.Claim, fn func(context.Context, *memstore.Tx, []int) error) (claimed []yekbar.Claimed, err error) {
 	err = s.withConnection(ctx, func() error {
-		claimed, err = s.Store.Attempt(yekbar.Connected(ctx), cs, fn)
+		claimed, err = s.Store.Attempt(handlertx.Connected(ctx), cs, fn)
 		return err
 	})
 	return claimed, err

@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/run/handlertx"
 	"github.com/yekbar-go/yekbar/store/memstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -174,7 +175,7 @@ func TestALargeBatchLeavesASilentConnection(t *testing.T) {
 type connectedStore struct{ *troubledStore }
 
 func (s connectedStore) Attempt(ctx context.Context, cs []yekbar.Claim, fn func(context.Context, *memstore.Tx, []int) error) ([]yekbar.Claimed, error) {
-	return s.troubledStore.Attempt(yekbar.Connected(ctx), cs, fn)
+	return s.troubledStore.Attempt(handlertx.Connected(ctx), cs, fn)
 }
 
 func TestAStopWithASilentDatabaseEndsSoonAfterGrace(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 
 // A message can't be parked while a handler runs for it, here or in another process: that handler's
 // transaction has its claim. If its delivery would keep a window full (overdue_acks.go),
-// the worker parks a stand-in. That is a copy of the message under a made-up messageids.Held.
+// the worker parks a stand-in. That is a copy of the message under a made-up ID.
 //
 //  1. A new job takes over the delivery of the running job, and its place in the line of its key.
 //  2. The new job is parked as a stand-in, and acknowledged. Later messages of the key are parked

@@ -224,7 +224,7 @@ func TestAMessageThatIsTooLargeUsesUpNoMoreHandlers(t *testing.T) {
 		publish(t, l.broker, large("large", ""))
 		release := make(chan struct{})
 		c := &fakeConsumer{store: db, process: func(ctx context.Context, m *yekbar.Message) error {
-			defer handling.Begin(ctx, m, time.Second)()
+			defer handling.Begin(handling.WatcherOf(ctx, "inventory"), m, time.Second)()
 			if m.ID == "large" {
 				<-release
 			}

@@ -12,10 +12,12 @@ import (
 // example HandlerBegins in stuck_handler.go.
 var _ handling.Watcher = (*attempt)(nil)
 
-// BatchWay implements handling.Watcher. If a handler calls another consumer, that consumer asks
-// too, because it inherits the context.
-func (a *attempt) BatchWay(consumer string) (handling.Way, time.Duration) {
-	if !a.w.batchSize.IsAdaptive() || consumer != a.w.consumer.Name() {
+// Consumer implements handling.Watcher.
+func (a *attempt) Consumer() string { return a.w.consumer.Name() }
+
+// BatchWay implements handling.Watcher.
+func (a *attempt) BatchWay() (handling.Way, time.Duration) {
+	if !a.w.batchSize.IsAdaptive() {
 		return handling.Fixed, 0
 	}
 	return a.w.batchSize.Way(a.w.pace.Now())
@@ -25,11 +27,7 @@ func (a *attempt) BatchWay(consumer string) (handling.Way, time.Duration) {
 func (a *attempt) BatchConflict(lost time.Duration) { a.w.batchSize.NoteConflict(lost) }
 
 // EscapeHoldsKey implements handling.Watcher.
-func (a *attempt) EscapeHoldsKey(consumer, messageID string) bool {
-	if consumer != a.w.consumer.Name() {
-		return false
-	}
-
+func (a *attempt) EscapeHoldsKey(messageID string) bool {
 	// A parked message runs alone, and may be held under another ID than that of its claim.
 	for _, j := range a.tried {
 		if j.parked != nil || j.id() == messageID {

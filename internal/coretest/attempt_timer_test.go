@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/handlertx"
 )
 
 // A busyStore has a pool whose connections are all in use for some time.
@@ -28,7 +29,7 @@ func (s busyStore) Attempt(ctx context.Context, cs []yekbar.Claim, fn func(conte
 		}
 	}
 	if !s.silent {
-		ctx = yekbar.Connected(ctx)
+		ctx = handlertx.Connected(ctx)
 	}
 	return s.fakeStore.Attempt(ctx, cs, fn)
 }

@@ -81,7 +81,7 @@ type EffectCalls struct {
 func (c EffectCalls) Unclear() int { return c.Calls - c.Undone }
 
 // Begin counts a call that begins at c.Now, and returns true. If the call must not
-// be made, Begin changes nothing and returns false: see EffectStore.BeginCall, which
+// be made, Begin changes nothing and returns false: see Backend.BeginCall, which
 // uses it.
 func (c *EffectCalls) Begin(repeat time.Duration) bool {
 	if c.Answer != nil {

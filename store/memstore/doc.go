@@ -1,6 +1,6 @@
 // Package memstore is a yekbar.Store in memory, for tests. Nothing is durable.
-// It follows every rule of yekbar.Store in little code, so it is also the place
-// to read what the rules mean. Begin with [Store.Attempt], which writes the claims,
+// It follows every rule of a store in little code, so it is also the place
+// to read what the rules mean. Begin with Attempt in backend.go, which writes the claims,
 // calls the handler and commits.
 //
 //	store := memstore.New()
@@ -15,6 +15,6 @@
 // never waits for another one's keys. It waits for claims, and, in an ordered
 // outbox, for ordering keys.
 //
-// A test can move the store's clock forward with Later, and so reach the end of
-// a delay, a lease or a retention without waiting.
+// The store's clock is time.Now, so a test with testing/synctest reaches the end of a delay, a lease or
+// a retention without waiting.
 package memstore

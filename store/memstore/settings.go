@@ -10,7 +10,7 @@ import (
 
 var _ settings.Store = (*backend)(nil)
 
-// ReadSettings is for Yekbar's own packages. It returns the consumers' stored settings.
+// ReadSettings implements storage.Backend. It returns the consumers' stored settings.
 func (s *backend) ReadSettings(context.Context) (map[string]settings.Settings, time.Time, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -23,7 +23,7 @@ func (s *backend) ReadSettings(context.Context) (map[string]settings.Settings, t
 	return all, s.now(), nil
 }
 
-// ChangeSettings is for Yekbar's own packages. It changes what a consumer's row remembers.
+// ChangeSettings implements storage.Backend. It changes what a consumer's row remembers.
 func (s *backend) ChangeSettings(_ context.Context, consumer string, change settings.ChangeFunc) (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -35,7 +35,7 @@ func (s *backend) ChangeSettings(_ context.Context, consumer string, change sett
 	return err
 }
 
-// HasClaims is for Yekbar's own packages. It reports whether a consumer has applied a message
+// HasClaims implements storage.Backend. It reports whether a consumer has applied a message
 // since a time. For the zero time, a claim in any state counts.
 func (s *backend) HasClaims(_ context.Context, consumer string, since time.Time) (bool, error) {
 	s.mu.Lock()

@@ -72,11 +72,10 @@
 // setting where it can detect it.
 //
 // The store sets idle_in_transaction_session_timeout and statement_timeout for each transaction,
-// so that a frozen or vanished process loses its locks: see [schema.IdleLimit] and
-// [schema.LimitStatementsSQL]. The idle limit doesn't count while a
-// request or an answer is half sent. For that case set tcp_keepalives_idle,
-// tcp_keepalives_interval and tcp_user_timeout, on the server or in the connection string's
-// options parameter.
+// so that a frozen or vanished process loses its locks, at the latest 15 seconds after the handler's
+// deadline. The idle limit doesn't count while a request or an answer is half sent. For that case
+// set tcp_keepalives_idle, tcp_keepalives_interval and tcp_user_timeout, on the server or in the
+// connection string's options parameter.
 //
 // # COMMIT
 //
@@ -98,14 +97,12 @@
 // doesn't see them while it confirms a duplicate, counts attempts, or works for
 // a relay.
 //
-// # Other methods
+// # The rest of the store
 //
-// Methods that are not called for each message are those of the package
-// sqlstore, over the same pool. These are the outbox's queue, and the methods of
-// storage.Backend, OperatorStore, EffectOperator, RegistryStore,
-// RetentionStore, PositionStore, Migrator and Checker. Their errors begin with
-// "sqlstore:". They need a goroutine of database/sql, which ends some time after
-// the Store is no longer used.
+// What doesn't happen for each message is done by the code of the package sqlstore, over the same
+// pool: migrations, checks, the outbox's relay, pruning, and the operator's methods. Their errors
+// begin with "sqlstore:". They need a goroutine of database/sql, which ends some time after the
+// Store is no longer used.
 //
 // [UnitTest]: https://pkg.go.dev/github.com/yekbar-go/yekbar/store/pgxstore#example-package-UnitTest
 package pgxstore

@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/handlertx"
 )
 
 // From lets a repository that is built once use the transaction of the handler that calls it:
@@ -124,12 +124,12 @@ type target interface {
 
 // target returns where a statement runs. Its text matters only on a second pool.
 func (q Querier) target(ctx context.Context, text string) (context.Context, target, error) {
-	ctx, joined, err := yekbar.JoinTx(ctx, q.from, q.pool)
+	ctx, joined, err := handlertx.Join(ctx, q.from, q.pool)
 	if a, ok := joined.(*access); ok {
 		return ctx, a, nil
 	}
 	if err == nil {
-		err = yekbar.CheckOtherPool(ctx, q.from, q.pool, q.askPool, text)
+		err = handlertx.CheckOtherPool(ctx, q.from, q.pool, q.askPool, text)
 	}
 	return ctx, q.pool, err
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/multitracer"
 
-	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/handlertx"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
@@ -28,7 +28,7 @@ const (
 // noteTaker remembers ctx if it belongs to a handler.
 func noteTaker(ctx context.Context, conn *pgx.Conn) {
 	forgetTaker(conn)
-	if yekbar.InHandler(ctx) {
+	if handlertx.InHandler(ctx) {
 		conn.PgConn().CustomData()[takerKey] = ctx
 	}
 }
@@ -92,7 +92,7 @@ func checkStatement(ctx context.Context, conn *pgx.Conn, statement string) conte
 		return ctx
 	}
 
-	refusal := yekbar.CheckOutside(ctx, taker, textOfPrepared(conn, statement), writes)
+	refusal := handlertx.CheckOutside(ctx, taker, textOfPrepared(conn, statement), writes)
 	if refusal == nil {
 		return ctx
 	}

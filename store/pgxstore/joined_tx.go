@@ -31,7 +31,7 @@ type access struct {
 	mistake error       // forbids COMMIT
 }
 
-// Join is for yekbar.OfferTx.
+// Join is for handlertx.Offer.
 func (t *transaction) Join(ctx context.Context) io.Closer {
 	a := &access{tx: &t.tx, ctx: ctx}
 	a.joinedTx = joinedTx{access: a, target: a.tx}

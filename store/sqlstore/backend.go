@@ -12,6 +12,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/gather"
+	"github.com/yekbar-go/yekbar/internal/run/handlertx"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlsession"
 	"github.com/yekbar-go/yekbar/internal/storage"
@@ -262,7 +263,7 @@ func (s *backend) InTx(ctx context.Context, fn func(ctx context.Context, tx *sql
 		if err := t.identify(); err != nil {
 			return false, err
 		}
-		if t.guard != nil && yekbar.InHandlerOver(ctx, s.db) {
+		if t.guard != nil && handlertx.InHandlerOver(ctx, s.db) {
 			t.guard.beside = ctx
 		}
 		return true, t.offer(ctx, func(ctx context.Context) error { return fn(ctx, t.tx) })

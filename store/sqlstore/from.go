@@ -5,7 +5,7 @@ import (
 	"database/sql"
 	"io"
 
-	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/handlertx"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/txdb"
 )
 
@@ -105,12 +105,12 @@ func (q Querier) DB() (*sql.DB, error) {
 
 // target returns where a statement runs. Its text matters only on a second pool, and is "" if unknown.
 func (q Querier) target(ctx context.Context, text string) (context.Context, *sql.DB, error) {
-	ctx, joined, err := yekbar.JoinTx(ctx, q.from, q.pool)
+	ctx, joined, err := handlertx.Join(ctx, q.from, q.pool)
 	if access, ok := joined.(*txdb.Access); ok {
 		return ctx, access.DB, nil
 	}
 	if err == nil {
-		err = yekbar.CheckOtherPool(ctx, q.from, q.pool, q.askPool, text)
+		err = handlertx.CheckOtherPool(ctx, q.from, q.pool, q.askPool, text)
 	}
 	return ctx, q.pool, err
 }
@@ -122,8 +122,8 @@ func (q Querier) askPool(ctx context.Context, query string) (answer string, err 
 
 // offer calls the handler with a context in which From finds the transaction.
 func (t *transaction) offer(ctx context.Context, handler func(context.Context) error) error {
-	return t.call(func() error { return yekbar.OfferTx(ctx, t.store.db, t, handler) })
+	return t.call(func() error { return handlertx.Offer(ctx, t.store.db, t, handler) })
 }
 
-// Join is for yekbar.OfferTx.
+// Join is for handlertx.Offer.
 func (t *transaction) Join(ctx context.Context) io.Closer { return t.share().Join(ctx) }

@@ -57,7 +57,7 @@ type comparison struct {
 	triedAt  time.Time
 }
 
-// SameDatabase is for yekbar.CheckOtherPool. It reports whether a pool leads to the store's
+// SameDatabase is for handlertx.CheckOtherPool. It reports whether a pool leads to the store's
 // database, and remembers that. A pool that doesn't answer counts as one of another database.
 func (s *backend) SameDatabase(ctx context.Context, pool any, ask func(ctx context.Context, query string) (string, error)) bool {
 	c := s.otherPools.get(pool)
@@ -75,7 +75,7 @@ func (s *backend) SameDatabase(ctx context.Context, pool any, ask func(ctx conte
 	return same
 }
 
-// OnlyReads is for yekbar.CheckOtherPool, after SameDatabase. It reports whether a statement
+// OnlyReads is for handlertx.CheckOtherPool, after SameDatabase. It reports whether a statement
 // on that pool may pass as a read. From doesn't see the statements of a transaction. So a
 // transaction passes only if the server would refuse a change, because it or its pool is read-only.
 func (s *backend) OnlyReads(pool any, statement string) bool {

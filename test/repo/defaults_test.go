@@ -111,7 +111,7 @@ func realDefaults(t *testing.T) (configs, exceptions map[string]reflect.Value) {
 	configs = map[string]reflect.Value{
 		"yekbar.Config":      fieldAt(t, made(consumer, err), "config"),
 		"worker.Config":      fieldAt(t, made(worker.New(b.Source("orders"), consumer, worker.Config{})), "config"),
-		"sqlstore.Config":    fieldAt(t, reflect.ValueOf(sqlStore), "cfg"),
+		"sqlstore.Config":    fieldAt(t, reflect.ValueOf(sqlStore), "backend.cfg"),
 		"pgxstore.Config":    reflect.ValueOf(pgxstore.Config{}),
 		"outbox.Config":      fieldAt(t, made(outbox.New(store, outbox.Config{})), "config"),
 		"outbox.RelayConfig": fieldAt(t, made(outbox.NewRelay(store, b.Publisher(), outbox.RelayConfig{})), "config"),

@@ -145,7 +145,7 @@ func (s store) Attempt(ctx context.Context, claims []yekbar.Claim, fn func(conte
 			if err := cmp.Or(fn(ctx, tx, fresh), p.sharingError(claims, fresh), p.crowded(claims)); err != nil {
 				return err
 			}
-			if next, ok := yekbar.NextClaim(ctx, claims[0]); ok {
+			if next, ok := storage.NextClaim(ctx, claims[0]); ok {
 				p.locked(func() { p.log("%s: sets %s aside to be claimed with COMMIT", p.name, next.MessageID) })
 			}
 			if err := do(ctx, p, transactions, "commit", func(context.Context) error { return nil }); err != nil {

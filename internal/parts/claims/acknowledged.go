@@ -10,7 +10,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
-	"github.com/yekbar-go/yekbar/internal/parts/described"
 	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
@@ -46,8 +45,7 @@ func (r Reader) Acknowledged(ctx context.Context, source broker.Positioner, from
 				return
 			}
 
-			m = described.Strip(m)
-			claim, err := r.identify(m)
+			claim, err := r.finder.Identify(m)
 			if err != nil {
 				continue
 			}
@@ -138,7 +136,7 @@ func (r Reader) HasAcknowledged(ctx context.Context, m KeyedMessage) (bool, erro
 // IsDuplicate reports whether a copy of an acknowledged message would be a duplicate. An equal key
 // alone doesn't show that, because an event's number may equal the number of some order.
 func (r Reader) IsDuplicate(ctx context.Context, m *yekbar.Message) (bool, error) {
-	claim, err := r.identify(described.Strip(m))
+	claim, err := r.finder.Identify(m)
 	if err != nil {
 		return false, nil //nolint:nilerr // a message without an ID is no duplicate
 	}
@@ -206,7 +204,7 @@ func (r Reader) heldWithoutID(ctx context.Context) (map[string]bool, error) {
 // without a usable ID, so the result may be shorter than the list.
 func (r Reader) HaveClaims(ctx context.Context, messages []*yekbar.Message) (claimed []bool, _ error) {
 	for _, m := range messages {
-		claim, err := r.identify(described.Strip(m))
+		claim, err := r.finder.Identify(m)
 		if err != nil {
 			continue
 		}

@@ -18,15 +18,9 @@ type Consumer interface {
 	Name() string
 	Retention() time.Duration
 	Identify(m *yekbar.Message) (yekbar.Claim, error)
-}
-
-// A claimFinder is a Consumer that knows more about a message's claim than its key.
-type claimFinder interface {
 	FindClaim(ctx context.Context, m *yekbar.Message) (yekbar.Claimed, error)
 	Ignores(m *yekbar.Message) bool
 }
-
-var _ claimFinder = (*yekbar.Consumer[int])(nil)
 
 // A Reader finds claims in the database. An id in its methods is a claim's key, as in
 // yekbar.Claim.MessageID.
@@ -35,8 +29,7 @@ type Reader struct {
 	Names []string
 
 	consumer string
-	identify func(*yekbar.Message) (yekbar.Claim, error)
-	finder   claimFinder // nil if the Consumer lacks these methods
+	finder   Consumer
 
 	store storage.Backend
 	limit Limit
@@ -48,12 +41,10 @@ type Limit func(context.Context) (context.Context, context.CancelFunc)
 // NewReader returns a Reader for a consumer.
 func NewReader(store storage.Backend, consumer Consumer, formerNames []string, limit Limit) Reader {
 	name := consumer.Name()
-	finder, _ := consumer.(claimFinder)
 	return Reader{
 		Names:    append(slices.Clone(formerNames), name),
 		consumer: name,
-		identify: consumer.Identify,
-		finder:   finder,
+		finder:   consumer,
 		store:    store,
 		limit:    limit,
 	}
@@ -90,12 +81,8 @@ func (r Reader) FindOf(ctx context.Context, id string, m *yekbar.Message) (c yek
 	return c, known, err
 }
 
-// askConsumer has the consumer find the claim of a message, if it can.
+// askConsumer has the consumer find the claim of a message.
 func (r Reader) askConsumer(ctx context.Context, m *yekbar.Message) (c yekbar.Claimed, known bool, err error) {
-	if r.finder == nil {
-		return c, false, nil
-	}
-
 	ctx, cancel := r.limit(ctx)
 	defer cancel()
 
@@ -107,7 +94,7 @@ func (r Reader) askConsumer(ctx context.Context, m *yekbar.Message) (c yekbar.Cl
 }
 
 // Ignores reports whether yekbar.Config.Ignore keeps a message from the handler.
-func (r Reader) Ignores(m *yekbar.Message) bool { return r.finder != nil && r.finder.Ignores(m) }
+func (r Reader) Ignores(m *yekbar.Message) bool { return r.finder.Ignores(m) }
 
 // A BatchRead is one of two methods: trail.Reader.Claims reads at once, and
 // trail.Reader.ClaimsOnBeat shares a statement with the other workers of the process.

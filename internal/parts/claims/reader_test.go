@@ -13,7 +13,7 @@ import (
 // another worker has replaced it with that of the wanted message.
 type replacedClaim struct {
 	storage.Backend
-	claimFinder
+	Consumer
 }
 
 func (replacedClaim) Claim(context.Context, string, string) (yekbar.Claimed, error) {

@@ -11,7 +11,7 @@ import (
 // A Window is the worker's copy of the consumer's watermark. The database has all claims since the
 // watermark. Older claims may have been pruned. A Window is safe for concurrent use.
 type Window struct {
-	store    storage.Backend // nil if the store prunes no claims
+	store    storage.Backend
 	consumer Consumer
 
 	mu     sync.Mutex
@@ -19,7 +19,7 @@ type Window struct {
 	readAt time.Time // by this machine's clock
 }
 
-// NewWindow returns a Window that is empty until [Window.Advance]. store may be nil.
+// NewWindow returns a Window that is empty until [Window.Advance].
 func NewWindow(store storage.Backend, consumer Consumer) *Window {
 	return &Window{store: store, consumer: consumer}
 }

@@ -1,4 +1,4 @@
-// Package described removes the inner headers that yekbar.Consumer.Describe adds to a message.
+// Package described removes the inner headers from a message; see the package headers.
 package described
 
 import (
@@ -8,8 +8,8 @@ import (
 	"github.com/yekbar-go/yekbar/internal/catalog/headers"
 )
 
-// Strip returns m, or a copy without inner headers. Call it for a message that comes from a
-// sender, and for one that goes to a function of the user.
+// Strip returns m, or a copy without inner headers. Call it before a message is stored as it is,
+// and before a stored one goes to a function of the user.
 func Strip(m *yekbar.Message) *yekbar.Message {
 	isInner := func(f yekbar.HeaderField) bool { return headers.IsInner(f.Name) }
 	if !slices.ContainsFunc(m.Header, isInner) {

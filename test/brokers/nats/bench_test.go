@@ -14,7 +14,7 @@ import (
 )
 
 // BenchmarkNATSBroker measures publishing a message of 256 bytes, and receiving and
-// acknowledging it, without a database.
+// acknowledging it, with claims in memory.
 func BenchmarkNATSBroker(b *testing.B) {
 	url := servers.NATS(b)
 	b.Run("publish", func(b *testing.B) {
@@ -26,7 +26,7 @@ func BenchmarkNATSBroker(b *testing.B) {
 		b.Run(fmt.Sprintf("worker/concurrency=%d/prefetch=%d", c.Concurrency, c.Prefetch), func(b *testing.B) {
 			s := newSubscription(b, url, 30*time.Second)
 			publishMany(b, s, b.N)
-			p := &instantProcessor{done: make(chan struct{})}
+			p := &countdownProcessor{Processor: idleConsumer(), done: make(chan struct{})}
 			p.left.Store(int64(b.N))
 			c.Logger = slog.New(slog.NewTextHandler(io.Discard, nil))
 			source := s.source(b)

@@ -8,47 +8,20 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/store/memstore"
+	"github.com/yekbar-go/yekbar/worker"
 )
 
-// A processorBase has the methods that are the same for all processors without a store.
-type processorBase struct{}
-
-func (processorBase) Name() string             { return "inventory" }
-func (processorBase) Unwrap() any              { return nil }
-func (processorBase) Scoped() bool             { return true }
-func (processorBase) Timeout() time.Duration   { return 10 * time.Second }
-func (processorBase) Retention() time.Duration { return yekbar.KeepForever }
-
-func (processorBase) Config() yekbar.Config                      { return yekbar.Config{} }
-func (processorBase) Describe(m *yekbar.Message) *yekbar.Message { return m }
-func (processorBase) Tenant(*yekbar.Message) string              { return "" }
-
-func (processorBase) WithoutCredentials(m *yekbar.Message) *yekbar.Message { return m }
-
-func (processorBase) Identify(m *yekbar.Message) (yekbar.Claim, error) {
-	id, err := m.Identity()
-	return yekbar.Claim{MessageID: id}, err
+// idleConsumer returns a consumer in memory whose handler does nothing.
+func idleConsumer() worker.Processor {
+	handle := func(context.Context, *memstore.Tx, *yekbar.Message) error { return nil }
+	return must.Get(yekbar.NewConsumer("inventory", memstore.New(), handle, yekbar.Config{Timeout: 10 * time.Second}))
 }
 
-func (processorBase) Conflict(*yekbar.Message, yekbar.Claim, yekbar.Claimed) error {
-	panic("no claim is read without a store")
-}
-
-func (processorBase) ProcessBatch(context.Context, []*yekbar.Message) []yekbar.BatchResult {
-	panic("the worker processes one message at a time here")
-}
-
-func (processorBase) ProcessInOrder(context.Context, []*yekbar.Message) []yekbar.BatchResult {
-	panic("the worker processes one message at a time here")
-}
-
-func (processorBase) ProcessHeld(context.Context, *yekbar.HeldMessage) (yekbar.Result, error) {
-	panic("nothing is held without a store")
-}
-
-// A countingProcessor remembers IDs, as claims would.
+// A countingProcessor counts its calls and the applied messages.
 type countingProcessor struct {
-	processorBase
+	worker.Processor
 	delay time.Duration
 
 	mu        sync.Mutex
@@ -58,7 +31,7 @@ type countingProcessor struct {
 }
 
 func newCountingProcessor() *countingProcessor {
-	return &countingProcessor{applied: map[string]bool{}, changed: make(chan struct{}, 1)}
+	return &countingProcessor{Processor: idleConsumer(), applied: map[string]bool{}, changed: make(chan struct{}, 1)}
 }
 
 func (c *countingProcessor) Process(ctx context.Context, m *yekbar.Message) (yekbar.Result, error) {
@@ -69,13 +42,14 @@ func (c *countingProcessor) Process(ctx context.Context, m *yekbar.Message) (yek
 			return yekbar.Result{}, ctx.Err()
 		}
 	}
+	r, err := c.Processor.Process(ctx, m)
+	if err != nil {
+		return r, err
+	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.processed++
-	r := yekbar.Result{Outcome: yekbar.Applied}
-	if c.applied[m.ID] {
-		r.Outcome = yekbar.Duplicate
-	}
 	c.applied[m.ID] = true
 	select {
 	case c.changed <- struct{}{}:
@@ -148,16 +122,16 @@ func (b *inFlightProcessor) Process(ctx context.Context, m *yekbar.Message) (yek
 	return b.countingProcessor.Process(ctx, m)
 }
 
-// An instantProcessor counts messages down, and does nothing else with them.
-type instantProcessor struct {
-	processorBase
+// A countdownProcessor closes done when it has processed a number of messages.
+type countdownProcessor struct {
+	worker.Processor
 	left atomic.Int64
 	done chan struct{}
 }
 
-func (p *instantProcessor) Process(context.Context, *yekbar.Message) (yekbar.Result, error) {
+func (p *countdownProcessor) Process(ctx context.Context, m *yekbar.Message) (yekbar.Result, error) {
 	if p.left.Add(-1) == 0 {
 		close(p.done)
 	}
-	return yekbar.Result{Outcome: yekbar.Applied}, nil
+	return p.Processor.Process(ctx, m)
 }

@@ -120,7 +120,7 @@ var plantedBugs = []plantedBug{
 	{"a webhook waits until its sender gives up", "webhook", "worker/overdue.go", "if joinsItsKey || !w.mayWait(j, 0) {", "if joinsItsKey {"},
 	{"handlers wait for overdue webhooks", "overload", "worker/queue_near_limit.go", "j.fewDeliveriesLeft || !j.isOverdue()", "true"},
 	{"a webhook ends with its lease", "lost", "worker/overdue.go", "return jobResult{decision: retryHere(lockedBackoff.Pause(j.timesLocked)), locked: true}", "return jobResult{decision: giveBack(0)}"},
-	{"a webhook is stored with its token", "webhook", "worker/hold.go", "*w.consumer.WithoutCredentials(j.message)", "*j.message"},
+	{"a webhook is stored with its token", "webhook", "worker/hold.go", "*w.consumer.Storable(j.message)", "*j.message"},
 	{"webhooks are refused in a pause", "webhook|lost", "worker/worker.go", "KeepReceiving(w.sourceCannotWait())", "KeepReceiving(false)"},
 
 	{"the last attempt is announced too early", "last", "worker/last_attempt.go", "number >= w.config.MaxAttempts", "number+1 >= w.config.MaxAttempts"},

@@ -8,7 +8,7 @@ import (
 )
 
 // LeftRecords has the starts and crash markers that this worker could not remove from the
-// AttemptStore. They would look like a crash. So the worker retries their removal until it stops,
+// store. They would look like a crash. So the worker retries their removal until it stops,
 // even after their messages are settled.
 type LeftRecords struct {
 	byID sync.Map // the Removal of each record

@@ -1,4 +1,4 @@
-package yekbar
+package handlertx
 
 import (
 	"cmp"
@@ -6,13 +6,15 @@ import (
 	"fmt"
 	"io"
 	"sync"
+
+	"github.com/yekbar-go/yekbar/internal/run/mark"
 )
 
 // This file lets a repository find the handler's transaction in a context, for the function From of
 // the stores. A store "offers" its open transaction. Each call of a handler "joins" it through an
 // "access" of its own, which is closed when that call returns.
 
-// OfferTx is for stores. It calls fn with a context in which [JoinTx] finds the store's open
+// Offer calls fn with a context in which [Join] finds the store's open
 // transaction. pool is a pointer to the pool that the transaction comes from. tx has the
 // method Join(context.Context) io.Closer.
 //
@@ -20,59 +22,53 @@ import (
 // transaction gets an access of its own, which Join makes from that call's context. The access
 // is closed when the handler returns, and must send nothing afterwards. An error of Close
 // fails the handler.
-//
-// Applications use the argument of their [Handler] instead, or in a repository pgxstore.From or
-// sqlstore.From.
-func OfferTx(ctx context.Context, pool any, tx joinable, fn func(context.Context) error) error {
+func Offer(ctx context.Context, pool any, tx joinable, fn func(context.Context) error) error {
 	// An attempt has memory for its first offer, which saves an allocation.
-	timer, inAttempt := ctx.Value(timerKey{}).(*attemptTimer)
-	var offer *txScope
-	if inAttempt && !timer.hasFirstOffer.Swap(true) {
-		offer = &timer.firstOffer
+	a, inAttempt := ctx.Value(attemptKey{}).(*Attempt)
+	var offer *Scope
+	if inAttempt && !a.hasFirstOffer.Swap(true) {
+		offer = &a.firstOffer
 	} else {
-		offer = new(txScope)
+		offer = new(Scope)
 	}
 
 	offer.Context = ctx
-	offer.outer = txScopeOf(ctx)
+	offer.outer = scopeOf(ctx)
 	offer.pool = pool
 	offer.tx = tx
 
-	// The attempt remembers its outermost offer, for withOffer.
-	if inAttempt && timer.offered.CompareAndSwap(nil, offer) {
-		defer timer.offered.Store(nil)
+	// The attempt remembers its outermost offer, for WithOffer.
+	if inAttempt && a.offered.CompareAndSwap(nil, offer) {
+		defer a.offered.Store(nil)
 	}
-	return offer.run(fn)
+	return offer.Run(fn)
 }
 
 type joinable = interface {
 	Join(context.Context) io.Closer
 }
 
-// JoinTx is for stores. It says where a statement of their function From runs. ctx is the
+// Join says where a statement of their function From runs. ctx is the
 // statement's context, and from is the one that From got. The first rule that fits counts:
 //
 //  1. Either context comes from [Outside]: on the pool.
 //  2. The handler of either context has returned, or is a StatementHandler: an error.
-//  3. ctx, or else from, has a transaction of this pool: through its access; see [OfferTx].
+//  3. ctx, or else from, has a transaction of this pool: through its access; see [Offer].
 //  4. On the pool.
 //
 // For the pool, the access is nil. Send the statement with the returned context.
-//
-// Applications use the argument of their [Handler] instead, or in a repository pgxstore.From or
-// sqlstore.From.
-func JoinTx(ctx, from context.Context, pool any) (_ context.Context, access io.Closer, err error) {
+func Join(ctx, from context.Context, pool any) (_ context.Context, access io.Closer, err error) {
 	if isOutside(from) || isOutside(ctx) {
 		return Outside(ctx), nil, nil
 	}
 
 	// from is searched even if ctx has a transaction, because its handler may have returned.
-	fallback, err := txScopeOf(from).find(pool)
+	fallback, err := scopeOf(from).find(pool)
 	if err != nil {
 		return ctx, nil, err
 	}
 
-	access, err = txScopeOf(ctx).find(pool)
+	access, err = scopeOf(ctx).find(pool)
 	if access == nil && err == nil {
 		access = fallback
 	}
@@ -86,11 +82,11 @@ var (
 		"make changes through a repository in a Handler, or pass yekbar.Outside(ctx) if it only reads", ErrOutside)
 )
 
-// A txScope is the context of a function that may join transactions until it returns. There are two
-// kinds: an offer, for the function that OfferTx calls, and the scope of one call of a handler.
-type txScope struct {
+// A Scope is the context of a function that may join transactions until it returns. There are two
+// kinds: an offer, for the function that Offer calls, and the scope of one call of a handler.
+type Scope struct {
 	context.Context
-	outer *txScope // nil behind Outside, and so at the start of each Process
+	outer *Scope // nil behind Outside, and so at the start of each Process
 
 	// Only an offer has a pool and a transaction.
 	pool any
@@ -98,69 +94,69 @@ type txScope struct {
 
 	// These two fields are set for a handler without a transaction.
 	refusal error    // why nothing can be joined
-	watched *attempt // for the pool's guard, as in an attemptContext
+	watched *Attempt // for the pool's guard, as in the result of Guarded
 
 	mu       sync.Mutex
 	ended    bool // the function has returned
 	refused  bool // the function has tried to join, and got the refusal
-	accesses []txAccess
+	accesses []scopeAccess
 }
 
-// A txAccess is a scope's access to the transaction of an offer.
-type txAccess struct {
+// A scopeAccess is a scope's access to the transaction of an offer.
+type scopeAccess struct {
 	io.Closer
-	offer *txScope
+	offer *Scope
 }
 
-type txScopeKey struct{}
+type scopeKey struct{}
 
-func txScopeOf(ctx context.Context) *txScope {
-	s, _ := ctx.Value(txScopeKey{}).(*txScope)
+func scopeOf(ctx context.Context) *Scope {
+	s, _ := ctx.Value(scopeKey{}).(*Scope)
 	return s
 }
 
-// withOffer puts the attempt's transaction back into ctx, if a wrapper of the store has passed
+// WithOffer puts the attempt's transaction back into ctx, if a wrapper of the store has passed
 // on its own context instead of the store's.
-func withOffer(ctx context.Context) context.Context {
-	if txScopeOf(ctx) != nil {
+func WithOffer(ctx context.Context) context.Context {
+	if scopeOf(ctx) != nil {
 		return ctx
 	}
-	if t, ok := ctx.Value(timerKey{}).(*attemptTimer); ok && t.offered.Load() != nil {
-		return context.WithValue(ctx, txScopeKey{}, t.offered.Load())
+	if a, ok := ctx.Value(attemptKey{}).(*Attempt); ok && a.offered.Load() != nil {
+		return context.WithValue(ctx, scopeKey{}, a.offered.Load())
 	}
 	return ctx
 }
 
-// handlerScope returns the scope for one call of a handler.
-func (a *attempt) handlerScope(ctx context.Context) *txScope {
+// HandlerScope returns the scope for one call of a handler.
+func (a *Attempt) HandlerScope(ctx context.Context) *Scope {
 	// Only the first call may use the attempt's memory: an earlier call's scope must stay ended.
-	s := &a.single.scope
+	s := &a.firstScope
 	if s.Context != nil {
-		s = new(txScope)
+		s = new(Scope)
 	}
 
 	s.Context = ctx
-	s.outer = txScopeOf(withOffer(ctx))
+	s.outer = scopeOf(WithOffer(ctx))
 	return s
 }
 
-// statementScope returns the scope for one call of a StatementHandler.
-func (a *attempt) statementScope(ctx context.Context) *txScope {
-	return &txScope{Context: ctx, refusal: errNoTxYet, watched: a}
+// StatementScope returns the scope for one call of a StatementHandler.
+func (a *Attempt) StatementScope(ctx context.Context) *Scope {
+	return &Scope{Context: ctx, refusal: errNoTxYet, watched: a}
 }
 
-func (s *txScope) Value(key any) any {
-	if _, ok := key.(txScopeKey); ok {
+func (s *Scope) Value(key any) any {
+	if _, ok := key.(scopeKey); ok {
 		return s
 	}
-	if _, ok := key.(poolWatchKey); ok && s.watched != nil {
+	if _, ok := key.(guardKey); ok && s.watched != nil {
 		return s.watched
 	}
 	return s.Context.Value(key)
 }
 
-// run calls fn and then ends the scope, also after a panic.
-func (s *txScope) run(fn func(context.Context) error) (err error) {
+// Run calls fn and then ends the scope, also after a panic.
+func (s *Scope) Run(fn func(context.Context) error) (err error) {
 	defer func() {
 		mistake := s.end()
 		if mistake == nil {
@@ -168,7 +164,7 @@ func (s *txScope) run(fn func(context.Context) error) (err error) {
 		}
 
 		// A mistake turns a success into a failure, but it doesn't hide fn's own failure.
-		if err == nil || ignores(err) {
+		if err == nil || mark.OnlyIs(err, ErrIgnored) {
 			err = mistake
 		}
 	}()
@@ -176,7 +172,7 @@ func (s *txScope) run(fn func(context.Context) error) (err error) {
 }
 
 // end closes the accesses. It returns a mistake that forbids COMMIT, or nil.
-func (s *txScope) end() (mistake error) {
+func (s *Scope) end() (mistake error) {
 	s.mu.Lock()
 	s.ended = true
 	s.mu.Unlock()
@@ -192,8 +188,8 @@ func (s *txScope) end() (mistake error) {
 }
 
 // find returns the access to the innermost transaction of pool, or nil. s may be nil.
-func (s *txScope) find(pool any) (io.Closer, error) {
-	var handler *txScope
+func (s *Scope) find(pool any) (io.Closer, error) {
+	var handler *Scope
 	for at := s; at != nil; at = at.outer {
 		if at.pool == nil {
 			handler = at
@@ -209,7 +205,7 @@ func (s *txScope) find(pool any) (io.Closer, error) {
 }
 
 // accessTo returns the scope's access to the transaction of offer. The first call makes it.
-func (s *txScope) accessTo(offer *txScope) (io.Closer, error) {
+func (s *Scope) accessTo(offer *Scope) (io.Closer, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -228,6 +224,6 @@ func (s *txScope) accessTo(offer *txScope) (io.Closer, error) {
 	}
 
 	access := offer.tx.Join(s)
-	s.accesses = append(s.accesses, txAccess{access, offer})
+	s.accesses = append(s.accesses, scopeAccess{access, offer})
 	return access, nil
 }
