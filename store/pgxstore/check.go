@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -71,7 +72,7 @@ func (s *backend) checkPooler(ctx context.Context) error {
 
 // checkDateStyle refuses a session whose times pgx can't read. In two query modes it gets them as text.
 func (s *backend) checkDateStyle(conn *pgxpool.Conn) error {
-	getsText := s.mode == pgx.QueryExecModeExec || s.mode == simple
+	getsText := s.mode == pgx.QueryExecModeExec || s.mode == pgx.QueryExecModeSimpleProtocol
 	style := conn.Conn().PgConn().ParameterStatus("DateStyle")
 	if !getsText || style == "" || strings.HasPrefix(style, "ISO") {
 		return nil
@@ -79,12 +80,27 @@ func (s *backend) checkDateStyle(conn *pgxpool.Conn) error {
 	return environment(fmt.Sprintf("DateStyle is %q, and in this query mode pgx can't read such times: set DateStyle=ISO in the connection string", style))
 }
 
-// simple is the query mode of these checks, because it prepares nothing.
-const simple = pgx.QueryExecModeSimpleProtocol
+// queryUnprepared returns the values of a query with one column, and prepares nothing. It doesn't use
+// pgx's mode for that, which refuses sessions with another encoding or another way to quote.
+func queryUnprepared(ctx context.Context, conn *pgxpool.Conn, query string) ([]string, error) {
+	results, err := conn.Conn().PgConn().Exec(ctx, query).ReadAll()
+	if err != nil {
+		return nil, err
+	}
+
+	var values []string
+	for _, row := range results[0].Rows {
+		values = append(values, string(row[0]))
+	}
+	return values, nil
+}
 
 func serverProcess(ctx context.Context, conn *pgxpool.Conn) (pid int64, err error) {
-	err = conn.QueryRow(ctx, "SELECT pg_backend_pid()::bigint", simple).Scan(&pid)
-	return pid, err
+	values, err := queryUnprepared(ctx, conn, "SELECT pg_backend_pid()")
+	if err != nil {
+		return 0, err
+	}
+	return strconv.ParseInt(values[0], 10, 64)
 }
 
 // secondBackend returns the backend of another connection. ok is false if none is
@@ -122,11 +138,7 @@ func (s *backend) serverPreparedNames(ctx context.Context, conn *pgxpool.Conn) (
 	if _, err := tx.Prepare(ctx, probeName, "SELECT 1"); err != nil {
 		return nil, err
 	}
-	rows, err := tx.Query(ctx, "SELECT name FROM pg_prepared_statements", simple)
-	if err != nil {
-		return nil, err
-	}
-	if names, err = pgx.CollectRows(rows, pgx.RowTo[string]); err != nil {
+	if names, err = queryUnprepared(ctx, conn, "SELECT name FROM pg_prepared_statements"); err != nil {
 		return nil, err
 	}
 	return names, conn.Conn().Deallocate(ctx, probeName)

@@ -194,7 +194,7 @@ func (c sessionClient) receive(ctx context.Context) (ms []*yekbar.Message) {
 func checkSession(t *testing.T, setup, url, options string) sessionClient {
 	usual, unusual := openSessionClient(t, setup, url, ""), openSessionClient(t, setup, url, options)
 	noError(t, unusual.Migrate(t.Context()))
-	noError(t, unusual.sqlStore.Check(t.Context()))
+	noError(t, unusual.Check(t.Context()))
 	unusual.write("first")
 	usual.read("first")
 	usual.write("second")
@@ -319,7 +319,7 @@ func TestTheEncodingOfAPostgreSQLSession(t *testing.T) {
 			c := openSessionClient(t, setup, url, "&client_encoding=LATIN1")
 			wantRefusal := func(when string) {
 				t.Helper()
-				if err := c.sqlStore.Check(ctx); !errors.Is(err, yekbar.ErrEnvironment) || !strings.Contains(err.Error(), "client_encoding=UTF8") {
+				if err := c.Check(ctx); !errors.Is(err, yekbar.ErrEnvironment) || !strings.Contains(err.Error(), "client_encoding=UTF8") {
 					t.Errorf("%s: got %v, want a refusal", when, err)
 				}
 			}
@@ -333,7 +333,7 @@ func TestTheEncodingOfAPostgreSQLSession(t *testing.T) {
 			}
 
 			// The step of the refusal would let this message take effect again.
-			noError(t, c.sqlStore.Check(ctx))
+			noError(t, c.Check(ctx))
 			noError(t, c.run(ctx, "the handler of a duplicate", claim...))
 		}
 	})
