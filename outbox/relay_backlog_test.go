@@ -184,7 +184,9 @@ func TestBacklogOfOneKey(t *testing.T) {
 			}
 		}
 		l.drain(time.Minute)
-		if _, read := c.counts(); read > 3200 {
+
+		// A small row comes with the list of the backlog, and once more when it is its turn.
+		if _, read := c.counts(); read > 2*3100 {
 			t.Errorf("3020 rows were read %d times", read)
 		}
 	})
