@@ -21,7 +21,7 @@ func shownPhrases(t *testing.T) (all []string) {
 		"internal/operator/doctor/*.go":              nil,
 		"cmd/yekbar/internal/brokers/kafka_keys.go":  {"placementFinding", "Findings"},
 		"internal/catalog/tables/rows.go":            {"NeededTo"},
-		"internal/records/settings/*.go":             {"risks", "ImportRefusal"},
+		"internal/storage/settings/*.go":             {"risks", "ImportRefusal"},
 		"internal/records/losses/*.go":               {"offsets"},
 		"internal/records/recovery/copy.go":          {"CopyText", "CopyMend"},
 		"internal/operator/textfile/*.go":            {"CheckJSON", "Error", "notText"},

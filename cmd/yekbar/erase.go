@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/storage/erasure"
 )
 
 type eraseCommand struct {

@@ -5,10 +5,10 @@ import (
 	"fmt"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/erasure"
-	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage/erasure"
 	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
-	"github.com/yekbar-go/yekbar/internal/trail"
+	"github.com/yekbar-go/yekbar/internal/storage/settings"
+	"github.com/yekbar-go/yekbar/internal/storage/trail"
 )
 
 // A Backend is all that a store does with Yekbar's tables outside the transactions of handlers. It is

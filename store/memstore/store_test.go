@@ -11,9 +11,9 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/store/internal/memfixture"
+	"github.com/yekbar-go/yekbar/internal/storage/memfixture"
+	"github.com/yekbar-go/yekbar/internal/storage/storetest"
 	"github.com/yekbar-go/yekbar/store/memstore"
-	"github.com/yekbar-go/yekbar/store/storetest"
 )
 
 // TestStore runs the suite that every store must pass. The other tests are

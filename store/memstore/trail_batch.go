@@ -6,7 +6,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
-	"github.com/yekbar-go/yekbar/internal/trail"
+	"github.com/yekbar-go/yekbar/internal/storage/trail"
 )
 
 func (r trailReader) Claims(_ context.Context, keys []trail.ClaimKey) (map[trail.ClaimKey]trail.Claim, error) {

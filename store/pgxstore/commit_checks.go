@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/store/sqlscan"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
 )
 
 // Two checks can stand right before COMMIT. Each is a statement that fails on purpose if it finds

@@ -8,8 +8,8 @@ import (
 	"github.com/jackc/pgx/v5/multitracer"
 
 	"github.com/yekbar-go/yekbar/internal/run/handlertx"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
 	"github.com/yekbar-go/yekbar/store/schema"
-	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 // A hook of the pool sees who takes a connection, but no statement. A tracer sees each statement,

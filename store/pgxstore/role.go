@@ -3,7 +3,7 @@ package pgxstore
 import (
 	"context"
 
-	"github.com/yekbar-go/yekbar/store/sqlscan"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
 )
 
 // isOwnSetting reports whether sql is one of the session's statements that call set_config.

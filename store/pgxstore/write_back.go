@@ -7,8 +7,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
 	"github.com/yekbar-go/yekbar/store/schema"
-	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 // A handler that reads a table and writes it back needs a higher isolation level. The consumer

@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
 	"github.com/yekbar-go/yekbar/store/schema"
-	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 var update = flag.Bool("update", false, "write the golden files again")

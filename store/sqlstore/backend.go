@@ -17,8 +17,8 @@ import (
 	"github.com/yekbar-go/yekbar/internal/sql/sqlsession"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
 	"github.com/yekbar-go/yekbar/store/schema"
-	"github.com/yekbar-go/yekbar/store/sqlscan"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/duesearch"
 )
 

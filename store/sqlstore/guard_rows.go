@@ -7,7 +7,7 @@ import (
 	"io"
 	"reflect"
 
-	"github.com/yekbar-go/yekbar/store/sqlscan"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
 )
 
 // guardRows are the rows of a query in one of the store's transactions. An error

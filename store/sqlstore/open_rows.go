@@ -6,7 +6,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/yekbar-go/yekbar/store/sqlscan"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 )
 

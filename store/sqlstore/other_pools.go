@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/yekbar-go/yekbar/store/sqlscan"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
 )
 
 // A repository may have another pool than the store. If that pool leads to the same database, its

@@ -3,7 +3,7 @@ package sqlstore
 import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/gather"
-	"github.com/yekbar-go/yekbar/internal/trail"
+	"github.com/yekbar-go/yekbar/internal/storage/trail"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/reports"
 )
 

@@ -6,7 +6,7 @@ import (
 	"database/sql/driver"
 	"fmt"
 
-	"github.com/yekbar-go/yekbar/store/sqlscan"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/drivercall"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/inspect"
 )

@@ -15,8 +15,8 @@ import (
 	"github.com/yekbar-go/yekbar/internal/operator/recovering"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
-	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/settings"
 	"github.com/yekbar-go/yekbar/service/alarms"
 	"github.com/yekbar-go/yekbar/worker"
 )

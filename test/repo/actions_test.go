@@ -17,7 +17,7 @@ func TestNoAuditActionIsABareString(t *testing.T) {
 		`\.(act|change)\(ctx, "[a-z-]+"`,               // the same in the outbox
 		`\baction("\) ?\+ ?")? (=|<>|IN) \(?'[a-z-]+'`, // SQL
 	}, "|"))
-	tests := below(`test|store/storetest`)
+	tests := below(`test|internal/storage/storetest`)
 	files, _ := readImports(t)
 	for file := range files {
 		if strings.HasSuffix(file, "_test.go") || tests.MatchString(file) {

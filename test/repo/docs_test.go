@@ -98,7 +98,7 @@ func TestEachGuaranteeHasATest(t *testing.T) {
 		for _, m := range longTest.FindAllStringSubmatch(source, -1) {
 			long[m[1]] = true
 		}
-		for _, suite := range []string{"store/storetest", "broker/brokertest", "test/harness/brokersuite"} {
+		for _, suite := range []string{"internal/storage/storetest", "broker/brokertest", "test/harness/brokersuite"} {
 			if strings.HasPrefix(path, filepath.FromSlash(suite)) {
 				checks += source
 			}

@@ -3,7 +3,7 @@ package sim
 import (
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/operator/recovering"
-	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage/settings"
 )
 
 // skipOffset is a person who skips a message at the broker. The next worker takes that for a

@@ -14,7 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
 	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/whole"
-	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage/settings"
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/operator/lists"
-	"github.com/yekbar-go/yekbar/internal/trail"
+	"github.com/yekbar-go/yekbar/internal/storage/trail"
 )
 
 // A storyConsumer is a consumer, with the layout of its claims.

@@ -8,8 +8,8 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/trail"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
-	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
 // maxEvents bounds the events of a step.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/yekbar-go/yekbar/internal/erasure"
+	"github.com/yekbar-go/yekbar/internal/storage/erasure"
 )
 
 // tracePages is how many traces of an ordering key are kept in memory, in pages of a selection. Each

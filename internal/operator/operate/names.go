@@ -9,12 +9,12 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
-	"github.com/yekbar-go/yekbar/internal/erasure"
 	"github.com/yekbar-go/yekbar/internal/operator/lists"
 	"github.com/yekbar-go/yekbar/internal/operator/lookup"
 	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
+	"github.com/yekbar-go/yekbar/internal/storage/erasure"
+	"github.com/yekbar-go/yekbar/internal/storage/trail"
 	"github.com/yekbar-go/yekbar/internal/text/words"
-	"github.com/yekbar-go/yekbar/internal/trail"
 )
 
 // People name a message by its key, as lists print it, or by the ID that its sender wrote.

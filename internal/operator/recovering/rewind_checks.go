@@ -5,7 +5,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
-	"github.com/yekbar-go/yekbar/internal/records/takeover"
+	"github.com/yekbar-go/yekbar/internal/storage/takeover"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 

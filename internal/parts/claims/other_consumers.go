@@ -3,7 +3,7 @@ package claims
 import (
 	"context"
 
-	"github.com/yekbar-go/yekbar/internal/trail"
+	"github.com/yekbar-go/yekbar/internal/storage/trail"
 )
 
 // This file finds a message's claim under the names of other consumers. Such a claim may show that

@@ -4,8 +4,8 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
 	"github.com/yekbar-go/yekbar/store/schema"
-	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 // A transaction follows the SQL of one connection, to find the messages that commit.

@@ -19,7 +19,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/mark"
 	"github.com/yekbar-go/yekbar/internal/run/stack"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
-	"github.com/yekbar-go/yekbar/store/sqlscan"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
 )
 
 // A Kind is a class of errors. Its value is stored, so it must never change.

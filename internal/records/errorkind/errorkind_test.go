@@ -15,8 +15,8 @@ import (
 	"github.com/yekbar-go/yekbar/internal/records/errorkind"
 	"github.com/yekbar-go/yekbar/internal/records/errortext"
 	"github.com/yekbar-go/yekbar/internal/run/stack"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
-	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 type driverError string

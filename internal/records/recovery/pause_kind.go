@@ -2,7 +2,7 @@ package recovery
 
 import (
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage/settings"
 )
 
 // A PauseKind says who has paused a consumer, and so who will end the pause.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage/storetest"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
-	"github.com/yekbar-go/yekbar/store/storetest"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 )
 

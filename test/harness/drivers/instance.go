@@ -5,9 +5,9 @@ import (
 	"database/sql"
 	"testing"
 
+	"github.com/yekbar-go/yekbar/internal/storage/storetest"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
-	"github.com/yekbar-go/yekbar/store/storetest"
 )
 
 // Instance returns a migrated store over db, for the package storetest. dsn names the same

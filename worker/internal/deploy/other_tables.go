@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/yekbar-go/yekbar/internal/records/settings"
 	"github.com/yekbar-go/yekbar/internal/sql/othertables"
 	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/settings"
 )
 
 // A store with another Schema or Prefix has tables of its own. If a release changes that setting, its

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/yekbar-go/yekbar/internal/records/settings"
+	"github.com/yekbar-go/yekbar/internal/storage/settings"
 )
 
 // This file decides whether two subscriptions may get the same messages. One program often runs once

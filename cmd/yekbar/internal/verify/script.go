@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
 	"github.com/yekbar-go/yekbar/store/schema"
-	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 // A script is a file of --setup.

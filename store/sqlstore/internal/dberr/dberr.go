@@ -21,7 +21,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
-	"github.com/yekbar-go/yekbar/store/sqlscan"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/drivercall"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
 	"github.com/yekbar-go/yekbar/store/schema"
-	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 // A Result describes a text of SQL, which may have several statements.

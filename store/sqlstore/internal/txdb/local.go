@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
 	"github.com/yekbar-go/yekbar/store/schema"
-	"github.com/yekbar-go/yekbar/store/sqlscan"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 

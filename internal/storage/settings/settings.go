@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/records/takeover"
+	"github.com/yekbar-go/yekbar/internal/storage/takeover"
 )
 
 // ReportedFor is how long a change or a loss is reported, and how long a confirmation waits

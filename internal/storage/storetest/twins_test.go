@@ -9,7 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/store/storetest"
+	"github.com/yekbar-go/yekbar/internal/storage/storetest"
 )
 
 // A twin is a wrong store: the right store with one mistake, and the checks that

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/internal/trail"
+	"github.com/yekbar-go/yekbar/internal/storage/trail"
 )
 
 func readsClaimsTogether[Tx any](e *env[Tx]) {

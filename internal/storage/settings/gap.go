@@ -5,7 +5,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/yekbar-go/yekbar/internal/records/takeover"
+	"github.com/yekbar-go/yekbar/internal/storage/takeover"
 )
 
 // A Gap is a run of messages that the broker counts as acknowledged, but that may have no claims.

@@ -3,8 +3,8 @@ package sqlscan_test
 import (
 	"testing"
 
+	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
 	"github.com/yekbar-go/yekbar/store/schema"
-	"github.com/yekbar-go/yekbar/store/sqlscan"
 )
 
 func TestAccessOf(t *testing.T) {

@@ -11,10 +11,10 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/memfixture"
 	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
-	"github.com/yekbar-go/yekbar/store/internal/memfixture"
+	"github.com/yekbar-go/yekbar/internal/storage/storetest"
 	"github.com/yekbar-go/yekbar/store/memstore"
-	"github.com/yekbar-go/yekbar/store/storetest"
 )
 
 type (
