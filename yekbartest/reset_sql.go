@@ -18,6 +18,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -131,7 +132,7 @@ func (r *sqlReset) statements() (all []string) {
 func (r *sqlReset) replaceAuditLog(ctx context.Context, tx *sql.Tx, by yekbar.Actor) error {
 	log := r.table(schema.AuditLog)
 	insert := sqltext.Number(r.dialect, "INSERT INTO "+log+" (actor, reason, action, consumer_name, message_id) VALUES (?, ?, ?, '', '')")
-	if _, err := tx.ExecContext(ctx, insert, by.Name, schema.EncodeText(by.Reason), audit.Reset); err != nil {
+	if _, err := tx.ExecContext(ctx, insert, by.Name, sqlvalue.EncodeText(by.Reason), audit.Reset); err != nil {
 		return err
 	}
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/sql/sqlconn"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlsession"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -100,7 +101,7 @@ func queueProblem(queue string) error {
 		return errors.New("the name of the queue is empty")
 	case len(queue) > maxQueueName:
 		return fmt.Errorf("the name of the queue has %d bytes, and at most %d are permitted", len(queue), maxQueueName)
-	case schema.EncodeText(queue) != queue:
+	case sqlvalue.EncodeText(queue) != queue:
 		return fmt.Errorf("the name of the queue, %.40q, begins with \"base64:\", has a NUL character, or is not UTF-8", queue)
 	}
 	return nil

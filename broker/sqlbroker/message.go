@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/cloudevents"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -24,8 +25,8 @@ type row struct {
 	enqueued   time.Time
 }
 
-// textColumns have texts as schema.EncodeText writes them. The last one, headers,
-// is written by schema.EncodeHeader.
+// textColumns have texts as sqlvalue.EncodeText writes them. The last one, headers,
+// is written by sqlvalue.EncodeHeader.
 const textColumns = "ordering_key, event_id, event_source, event_type, event_subject, headers"
 
 // columns returns the columns that scan reads.
@@ -83,18 +84,18 @@ func values(m *yekbar.Message) []any {
 		eventTime = m.Time.UTC().Format(time.RFC3339Nano)
 	}
 	if m.OrderingKey != "" {
-		keyHash = schema.HashKey(m.OrderingKey)
+		keyHash = sqlvalue.HashKey(m.OrderingKey)
 	}
 	payload := m.Payload
 	if payload == nil {
 		payload = []byte{}
 	}
 
-	text := schema.EncodeText
+	text := sqlvalue.EncodeText
 	return []any{
 		m.Topic,
 		text(m.OrderingKey), text(m.ID), text(m.Source), text(m.Type), text(m.Subject),
-		schema.EncodeHeader(binding.Sent(m)),
+		sqlvalue.EncodeHeader(binding.Sent(m)),
 		eventTime, payload, keyHash,
 	}
 }
@@ -103,14 +104,14 @@ func values(m *yekbar.Message) []any {
 func (r *row) message(queue string) (*yekbar.Message, error) {
 	m := &yekbar.Message{Topic: queue, Payload: bytes.Clone(r.payload)}
 	for i, to := range []*string{&m.OrderingKey, &m.ID, &m.Source, &m.Type, &m.Subject} {
-		s, err := schema.DecodeText(r.text[i])
+		s, err := sqlvalue.DecodeText(r.text[i])
 		if err != nil {
 			return nil, fmt.Errorf("yekbar/broker/sqlbroker: message %d of the queue %q: %w", r.position, queue, err)
 		}
 		*to = s
 	}
 
-	header, err := schema.DecodeHeader(r.text[5])
+	header, err := sqlvalue.DecodeHeader(r.text[5])
 	if err != nil {
 		return nil, fmt.Errorf("yekbar/broker/sqlbroker: message %d of the queue %q: %w", r.position, queue, err)
 	}

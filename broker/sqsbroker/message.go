@@ -17,7 +17,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/adapter"
 	"github.com/yekbar-go/yekbar/broker/cloudevents"
-	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 )
 
 // binding reads and writes the attributes of CloudEvents. It is the one for HTTP:
@@ -101,7 +101,7 @@ func decode(queue string, in *types.Message) (*yekbar.Message, error) {
 	}
 
 	if packedHeaders != "" {
-		headers, err := schema.DecodeHeader(packedHeaders)
+		headers, err := sqlvalue.DecodeHeader(packedHeaders)
 		if err != nil {
 			return nil, fmt.Errorf("its attribute %s: %w", headersAttribute, err)
 		}
@@ -184,7 +184,7 @@ func encode(m *yekbar.Message, acceptRepeats bool) (*outgoing, error) {
 		}
 	}
 	if len(rest) > 0 {
-		o.addBinary(headersAttribute, []byte(schema.EncodeHeader(rest)))
+		o.addBinary(headersAttribute, []byte(sqlvalue.EncodeHeader(rest)))
 	}
 
 	switch {

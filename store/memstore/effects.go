@@ -10,7 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 )
 
 // PlanEffect implements storage.Session.
@@ -39,7 +39,7 @@ func (s session) PlanEffect(ctx context.Context, h *yekbar.HeldMessage, wait tim
 	planned.Position = t.s.position
 	t.planned = append(t.planned, planned)
 	if t.s.config.Links {
-		t.link(schema.EffectLink(ctx, h), 0)
+		t.link(sqlvalue.EffectLink(ctx, h), 0)
 	}
 	return got, nil
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
-	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/internal/storage/entitysql"
 )
 
 type entityKey struct{ consumer, name string }
@@ -105,7 +105,7 @@ func (s *backend) ResetEntity(ctx context.Context, consumer string, from yekbar.
 	if to != nil {
 		s.entities[k] = yekbar.StoredEntity{Entity: yekbar.Entity{Name: k.name, Version: to.Version, IsTime: to.IsTime}, At: s.now()}
 	}
-	s.log(yekbar.AuditEntry{Action: audit.ResetVersion, Consumer: consumer, MessageID: old.MessageID, By: by, Detail: schema.ResetDetail(from, to)})
+	s.log(yekbar.AuditEntry{Action: audit.ResetVersion, Consumer: consumer, MessageID: old.MessageID, By: by, Detail: entitysql.ResetDetail(from, to)})
 	return nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/storage/erasure"
 	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -33,7 +34,7 @@ func (s eraser) Search(_ context.Context, q erasure.Query, take func(erasure.Tra
 	for _, position := range slices.Sorted(maps.Keys(s.outbox.rows)) {
 		r := s.outbox.rows[position]
 		t := erasure.Trace{Place: erasure.InOutbox, Position: position, Source: r.Message.Source, ID: r.Message.ID, Key: r.Message.OrderingKey, Topic: r.Message.Topic}
-		t.SetContent(r.Message.Payload, schema.EncodeHeader(r.Message.Header))
+		t.SetContent(r.Message.Payload, sqlvalue.EncodeHeader(r.Message.Header))
 		if r.State != outboxtable.Sent {
 			t.Pending = string(r.State)
 		}

@@ -14,7 +14,6 @@ import (
 	"github.com/yekbar-go/yekbar/internal/records/prune"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/storage/settings"
-	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 // A consumerRow is the store's record of a consumer.
@@ -23,7 +22,7 @@ type consumerRow struct {
 	renamedTo    string // "" unless this is a former name
 	moveWaits    bool   // see storage.Registration.PauseFirst
 	settings     string
-	pruning      schema.Pruning
+	pruning      storage.Pruning
 	pass         prune.Pass
 	paused       bool
 	pausedBy     yekbar.Actor
@@ -36,7 +35,7 @@ func (s *backend) consumer(name string) consumerRow {
 	if c, ok := s.consumers[name]; ok {
 		return c
 	}
-	return consumerRow{pruning: schema.Pruning{FirstSeen: s.now()}}
+	return consumerRow{pruning: storage.Pruning{FirstSeen: s.now()}}
 }
 
 // Register implements storage.Backend.

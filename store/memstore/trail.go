@@ -9,8 +9,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/internal/storage/trail"
-	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 // Trail is for Yekbar's own tools, which read a message's story with it. Its result can
@@ -18,7 +18,7 @@ import (
 func (s *backend) Trail() trail.Reader { return trailReader{s} }
 
 // link adds a link to the transaction. The caller holds the lock.
-func (t *Tx) link(l schema.Link, position int64) {
+func (t *Tx) link(l sqlvalue.Link, position int64) {
 	t.links = append(t.links, trail.Link{Link: l, At: t.s.now(), Position: position})
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/internal/storage/txsetting"
 )
 
 // Check implements storage.Backend. Calls at the same moment share one check.
@@ -129,7 +129,7 @@ const probeName = "yekbar_probe"
 // statements of the server connection. It does so in one transaction, which stays
 // on one server connection.
 func (s *backend) serverPreparedNames(ctx context.Context, conn *pgxpool.Conn) (names []string, err error) {
-	limit := schema.LimitIdleSQL(fmt.Sprintf("'%d'", schema.OwnIdleLimit.Milliseconds()))
+	limit := txsetting.LimitIdleSQL(fmt.Sprintf("'%d'", txsetting.OwnIdleLimit.Milliseconds()))
 	tx, err := conn.BeginTx(ctx, pgx.TxOptions{BeginQuery: "BEGIN; SELECT " + limit})
 	if err != nil {
 		return nil, err

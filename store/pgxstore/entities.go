@@ -8,6 +8,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage/entitysql"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -16,7 +18,7 @@ func (se *session) RaiseVersions(ctx context.Context, consumer string, es []yekb
 	restoreRole := se.ownRole(ctx)
 	defer restoreRole()
 
-	rows, err := se.tx.Query(ctx, se.s.sql.raiseVersions, schema.RaiseVersionsArgs(consumer, es, wait)...)
+	rows, err := se.tx.Query(ctx, se.s.sql.raiseVersions, entitysql.RaiseVersionsArgs(consumer, es, wait)...)
 	if err == nil {
 		stored, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (e yekbar.Entity, err error) {
 			var raisedBy string
@@ -41,6 +43,6 @@ func (se *session) Record(ctx context.Context, e yekbar.AuditEntry) error {
 
 	text := `INSERT INTO ` + se.s.names.Table(schema.PostgreSQL, schema.AuditLog) + ` (actor, reason, action, consumer_name, message_id)
 VALUES ($1, $2, $3, $4, $5)`
-	err := queue(ctx, se.tx, text, schema.EncodeText(e.By.Name), schema.EncodeText(e.By.Reason), e.Action, e.Consumer, e.MessageID)
+	err := queue(ctx, se.tx, text, sqlvalue.EncodeText(e.By.Name), sqlvalue.EncodeText(e.By.Reason), e.Action, e.Consumer, e.MessageID)
 	return statementError(ctx, "write to the audit log", err)
 }

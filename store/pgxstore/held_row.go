@@ -9,7 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 )
 
 // heldColumns are the columns of held_messages that Hold writes. The key comes
@@ -61,26 +61,26 @@ SET (` + strings.Join(heldColumns[2:], ", ") + `) =
 func heldArgs(h *yekbar.HeldMessage) []any {
 	m := &h.Message
 	return []any{
-		h.Consumer,                       // $1
-		h.MessageID,                      // $2
-		string(h.State),                  // $3
-		h.Reason,                         // $4
-		h.Attempts,                       // $5
-		schema.EncodeErrors(h.Errors),    // $6
-		h.Delay.Microseconds(),           // $7
-		schema.EncodeText(m.Topic),       // $8
-		schema.EncodeText(m.OrderingKey), // $9
-		h.Ordered,                        // $10
-		schema.HashKey(m.OrderingKey),    // $11
-		schema.EncodeText(m.ID),          // $12
-		schema.EncodeText(m.Source),      // $13
-		schema.EncodeText(m.Type),        // $14
-		schema.EncodeText(m.Subject),     // $15
-		schema.EncodeTime(m.Time),        // $16
-		schema.EncodeHeader(m.Header),    // $17
-		m.Payload,                        // $18
-		h.Raw,                            // $19
-		h.Fingerprint,                    // $20
+		h.Consumer,                         // $1
+		h.MessageID,                        // $2
+		string(h.State),                    // $3
+		h.Reason,                           // $4
+		h.Attempts,                         // $5
+		sqlvalue.EncodeErrors(h.Errors),    // $6
+		h.Delay.Microseconds(),             // $7
+		sqlvalue.EncodeText(m.Topic),       // $8
+		sqlvalue.EncodeText(m.OrderingKey), // $9
+		h.Ordered,                          // $10
+		sqlvalue.HashKey(m.OrderingKey),    // $11
+		sqlvalue.EncodeText(m.ID),          // $12
+		sqlvalue.EncodeText(m.Source),      // $13
+		sqlvalue.EncodeText(m.Type),        // $14
+		sqlvalue.EncodeText(m.Subject),     // $15
+		sqlvalue.EncodeTime(m.Time),        // $16
+		sqlvalue.EncodeHeader(m.Header),    // $17
+		m.Payload,                          // $18
+		h.Raw,                              // $19
+		h.Fingerprint,                      // $20
 	}
 }
 
@@ -128,11 +128,11 @@ func scanHeldAfter(rows pgx.CollectableRow, first ...any) (*yekbar.HeldMessage, 
 	if due != nil {
 		h.Due = *due
 	}
-	m.Time = schema.DecodeTime(eventTime)
-	if h.Errors, err = schema.DecodeErrors(errs); err != nil {
+	m.Time = sqlvalue.DecodeTime(eventTime)
+	if h.Errors, err = sqlvalue.DecodeErrors(errs); err != nil {
 		return nil, fmt.Errorf("message %q: %w", h.MessageID, err)
 	}
-	if m.Header, err = schema.DecodeHeader(headers); err != nil {
+	if m.Header, err = sqlvalue.DecodeHeader(headers); err != nil {
 		return nil, fmt.Errorf("message %q: %w", h.MessageID, err)
 	}
 
@@ -140,7 +140,7 @@ func scanHeldAfter(rows pgx.CollectableRow, first ...any) (*yekbar.HeldMessage, 
 	return h, nil
 }
 
-// encodedText scans a column that schema.EncodeText wrote. NULL becomes "".
+// encodedText scans a column that sqlvalue.EncodeText wrote. NULL becomes "".
 type encodedText string
 
 // Scan implements sql.Scanner.
@@ -150,7 +150,7 @@ func (e *encodedText) Scan(v any) error {
 		*e = ""
 		return nil
 	case string:
-		s, err := schema.DecodeText(v)
+		s, err := sqlvalue.DecodeText(v)
 		*e = encodedText(s)
 		return err
 	}

@@ -6,13 +6,13 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 )
 
 // With Config.Links, the statement that adds messages or plans an effect also inserts
 // their links. So a link costs no round trip, and is undone with its message.
 
-// linkColumns are those of schema.Link.Values.
+// linkColumns are those of sqlvalue.Link.Values.
 const linkColumns = "id_hash, cause_hash, kind, name, message_id, cause_consumer, cause_id"
 
 // linkParameters returns the parameters for linkColumns, from the number first on. suffix
@@ -53,7 +53,7 @@ func linkArrays(ctx context.Context, ms []*yekbar.Message) []any {
 	var hashes [2][][]byte
 	var texts [5][]string
 	for _, m := range ms {
-		values := schema.MessageLink(ctx, m).Values()
+		values := sqlvalue.MessageLink(ctx, m).Values()
 		for i := range hashes {
 			hash, _ := values[i].([]byte)
 			hashes[i] = append(hashes[i], hash)

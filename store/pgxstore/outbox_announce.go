@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 )
 
 // announceTimeout bounds one NOTIFY. If it fails, relays of other processes find
@@ -74,7 +74,7 @@ func (s *backend) announce(list wakeList) {
 // channel returns the name of the schema's channel: one database may have several
 // schemas. It is a hash, because PostgreSQL allows 63 bytes.
 func (s *backend) channel() string {
-	return "yekbar_outbox_" + hex.EncodeToString(schema.HashKey(s.names.SchemaName()))
+	return "yekbar_outbox_" + hex.EncodeToString(sqlvalue.HashKey(s.names.SchemaName()))
 }
 
 // errPooled is returned if a pooler is between the relay and the server. A pooler

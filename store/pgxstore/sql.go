@@ -7,6 +7,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/yekbar-go/yekbar/internal/storage/entitysql"
+	"github.com/yekbar-go/yekbar/internal/storage/txsetting"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -32,15 +34,15 @@ type statements struct {
 	claimPlain   string // as claim, for a message without BEGIN and COMMIT
 	claimParked  string // consumer, ID, lock_timeout, idle timeout, token
 	replaceClaim string // as claim; Claim.Replaces
-	planEffect   string // heldArgs, lock_timeout, envelope; with links, schema.Link.Values
-	markAndID    string // token, idle timeout, schema.IdleLimit for the statements
+	planEffect   string // heldArgs, lock_timeout, envelope; with links, sqlvalue.Link.Values
+	markAndID    string // token, idle timeout, txsetting.IdleLimit for the statements
 	fetch        string // consumer, ID
 	fetchAll     string // the same as arrays
 	setResult    string // consumer, ID, result
 	setIgnored   string // as setResult; it also removes the envelope
 	state        string // consumer, ID
 
-	raiseVersions string // schema.RaiseVersionsArgs
+	raiseVersions string // entitysql.RaiseVersionsArgs
 
 	hold            string // consumer, ID, state, fingerprint, the states of a claim that is replaced, envelope
 	holdOverIgnored string // consumer, ID, state, fingerprint, messageids.Ignored, envelope
@@ -98,8 +100,8 @@ func newStatements(n schema.Names, links bool) statements {
 		"{audit}", table(schema.AuditLog),
 		"{installation}", table(schema.Installation),
 		"{outbox}", table(schema.OutboxMessages),
-		"{limit idle}", schema.LimitIdleSQL("$5"),
-		"{limit statements}", schema.LimitStatementsSQL("$5"),
+		"{limit idle}", txsetting.LimitIdleSQL("$5"),
+		"{limit statements}", txsetting.LimitStatementsSQL("$5"),
 		"{links}", table(schema.MessageLinks),
 	)
 	deleteFrom := func(name string) string {
@@ -110,8 +112,8 @@ WHERE consumer_name = $1::text AND message_id = $2::text`
 		// A transaction without claims takes only the steps 2 and 3, and returns its ID.
 		markAndID: `SELECT pg_current_xact_id()::text
 FROM pg_try_advisory_xact_lock($1::bigint)
-WHERE ` + schema.LimitIdleSQL("$2") + ` IS NOT NULL
-  AND ` + schema.LimitStatementsSQL("$3") + ` IS NOT NULL`,
+WHERE ` + txsetting.LimitIdleSQL("$2") + ` IS NOT NULL
+  AND ` + txsetting.LimitStatementsSQL("$3") + ` IS NOT NULL`,
 
 		fetch: r.Replace(`SELECT 1::bigint, p.state, p.fingerprint, p.envelope, r.result, p.processed_at
 FROM {processed} p
@@ -157,7 +159,7 @@ SET state = $3::text, fingerprint = $4::bytea, envelope = $6::bytea, processed_a
 FROM ignored
 WHERE consumer_name = $1::text AND message_id = $2::text`),
 
-		raiseVersions: n.RaiseVersionsSQL(),
+		raiseVersions: entitysql.RaiseVersionsSQL(n),
 
 		holdRow: r.Replace(insertHeld("")),
 
@@ -249,8 +251,8 @@ FROM (SELECT (SELECT processed_at FROM ins) AS at OFFSET 0) ins`)
     o.lock,
     set_config('lock_timeout', ` + lockTimeout + `::text, true),
     pg_try_advisory_xact_lock(` + token + `::bigint),
-    ` + schema.LimitIdleSQL(idleTimeout) + `,
-    ` + schema.LimitStatementsSQL(idleTimeout) + `
+    ` + txsetting.LimitIdleSQL(idleTimeout) + `,
+    ` + txsetting.LimitStatementsSQL(idleTimeout) + `
   FROM (
     SELECT current_setting('lock_timeout') AS lock
     OFFSET 0

@@ -2,7 +2,7 @@ package schema
 
 import "embed"
 
-// The procedures and triggers repeat in SQL what package outbox and text.go do. Installed
+// The procedures and triggers repeat in SQL what the packages outbox and sqlvalue do. Installed
 // ones stay in users' databases, so a released file never changes.
 //
 // SQLite has no operators to rotate and for XOR. In its SHA-256, (x>>n|(x<<32-n)) rotates x to

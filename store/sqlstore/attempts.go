@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
@@ -25,7 +26,7 @@ func (s *backend) AddFailure(ctx context.Context, consumer, messageID, failure s
 		a.Running = false
 		a.Errors = append(a.Errors, failure)
 		a.Errors = plain.CutAll(a.Errors[max(0, len(a.Errors)-keptErrors):]) // earlier releases stored them whole
-		return true, t.setAttempts(consumer, messageID, "failed = ?, errors = ?, started_at = NULL, start_until = NULL", a.Failed, schema.EncodeErrors(a.Errors))
+		return true, t.setAttempts(consumer, messageID, "failed = ?, errors = ?, started_at = NULL, start_until = NULL", a.Failed, sqlvalue.EncodeErrors(a.Errors))
 	})
 	if err != nil {
 		return storage.Attempts{}, attemptsError(consumer, messageID, err)
@@ -132,7 +133,7 @@ func (t *transaction) lockAttempts(consumer, messageID string) (a storage.Attemp
 	err = t.Query(func(rows *sql.Rows) (err error) {
 		err = rows.Scan(&a.Failed, &a.Crashed, &errors, &until, &now)
 		if err == nil {
-			a.Errors, err = schema.DecodeErrors(errors)
+			a.Errors, err = sqlvalue.DecodeErrors(errors)
 		}
 		return err
 	}, query.Clauses(

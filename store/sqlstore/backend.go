@@ -18,6 +18,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/duesearch"
 )
@@ -278,5 +279,5 @@ func processName() string {
 	}
 
 	host = strings.ToValidUTF8(host[:min(len(host), 200)], "")
-	return schema.EncodeText(fmt.Sprintf("%s/%d", host, os.Getpid()))
+	return sqlvalue.EncodeText(fmt.Sprintf("%s/%d", host, os.Getpid()))
 }

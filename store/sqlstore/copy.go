@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
+	"github.com/yekbar-go/yekbar/internal/storage/tablerepair"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -97,7 +98,7 @@ func (s *backend) AcceptCopy(ctx context.Context) error {
 // so after Migrate has put the row back, after a reset, and after a rewrite of the table.
 func (s *backend) renewHome(ctx context.Context) error {
 	present, home, err := s.readPlaces(ctx)
-	if errors.Is(err, schema.ErrNoInstallation) {
+	if errors.Is(err, tablerepair.ErrNoInstallation) {
 		return nil // refill has reported that
 	}
 	if err != nil || present == home || present.isCopyOf(home) {
@@ -131,7 +132,7 @@ func (s *backend) readPlaces(ctx context.Context) (present, home place, err erro
 		return place{}, place{}, nil
 	case err == nil && presentText == "":
 		// A dump may still be loading. It brings the waiting calls before this row.
-		err = schema.ErrNoInstallation
+		err = tablerepair.ErrNoInstallation
 	}
 	return parsePlace(presentText), parsePlace(homeText.String), err
 }

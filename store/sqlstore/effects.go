@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -197,7 +198,7 @@ func (t *transaction) setCalls(consumer, messageID string, c storage.EffectCalls
 	d, value := t.store.sql, t.store.sql.TimeValue
 	var key any // NULL
 	if c.Key != "" {
-		key = schema.EncodeText(c.Key)
+		key = sqlvalue.EncodeText(c.Key)
 	}
 	columns := []string{"calls", "undone", "begun_at", "called_at", "answer", "call_key"}
 	set := make([]string, len(columns))

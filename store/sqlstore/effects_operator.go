@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -55,7 +56,7 @@ func (s *backend) EffectDone(ctx context.Context, consumer, messageID string, ve
 
 // RepeatEffect implements storage.Backend.
 func (s *backend) RepeatEffect(ctx context.Context, consumer, messageID string, version yekbar.Version, key string, by yekbar.Actor) error {
-	if n := len(schema.EncodeText(key)); n > maxCallKey {
+	if n := len(sqlvalue.EncodeText(key)); n > maxCallKey {
 		return fmt.Errorf("sqlstore: repeat effect %q of %q: the new key has %d bytes; use at most %d", messageID, consumer, n, maxCallKey)
 	}
 	e := yekbar.AuditEntry{Action: audit.Again, Consumer: consumer, MessageID: messageID, By: by}

@@ -9,6 +9,8 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlsize"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
+	"github.com/yekbar-go/yekbar/internal/storage/txsetting"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -64,7 +66,7 @@ func (s *txSession) planStatement(ctx context.Context, h *yekbar.HeldMessage, cl
 
 	add("claim", `INSERT INTO `+d.claims+` (consumer_name, message_id, fingerprint, envelope, state)
 SELECT ?::pg_catalog.text, ?::pg_catalog.text, ?::pg_catalog.bytea, ?::pg_catalog.bytea, CASE
-  WHEN NOT `+schema.DurableSQL+` THEN NULL
+  WHEN NOT `+txsetting.DurableSQL+` THEN NULL
   WHEN `+saveLockTimeout+` IS NULL THEN NULL
   WHEN pg_catalog.set_config('lock_timeout', ?::pg_catalog.text, true) IS NULL THEN NULL
   ELSE 'parked' END`+afterLock+`
@@ -84,7 +86,7 @@ RETURNING processed_at, `+resetLockTimeout,
 			"INSERT INTO "+d.Table(schema.MessageLinks)+" ("+query.LinkColumns+")",
 			"SELECT "+typedLinkMarks,
 			"FROM claim",
-		), schema.EffectLink(ctx, h).Values()...)
+		), sqlvalue.EffectLink(ctx, h).Values()...)
 	}
 
 	return query.Clauses("WITH "+strings.Join(parts, ",\n"), "SELECT "+d.Micros("processed_at"), "FROM claim"), args

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/internal/storage/trail"
-	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
@@ -51,7 +51,7 @@ func (s *backend) FindClaims(ctx context.Context, consumer, id string) ([]string
 	// Held messages are also found by the ID that they came with. Their
 	// claim can have a hash in its place, or another identity.
 	held, err := query.Column[string](s.reader(ctx),
-		query.Clauses("SELECT message_id", "FROM "+s.sql.held, query.OfConsumer+" AND event_id = ?"), consumer, schema.EncodeText(id))
+		query.Clauses("SELECT message_id", "FROM "+s.sql.held, query.OfConsumer+" AND event_id = ?"), consumer, sqlvalue.EncodeText(id))
 	if err != nil {
 		return nil, findError(consumer, id, err)
 	}

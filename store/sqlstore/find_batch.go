@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/internal/storage/trail"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
@@ -84,7 +85,7 @@ func (r batchReader) HeldWithID(ctx context.Context, id string) ([]trail.ClaimKe
 	found, err := query.All(r.s.reader(ctx), func(rows *sql.Rows) (k trail.ClaimKey, err error) {
 		err = rows.Scan(&k.Consumer, &k.Key)
 		return k, err
-	}, query.Clauses("SELECT consumer_name, message_id", "FROM "+r.s.sql.held, "WHERE event_id = ?"), schema.EncodeText(id))
+	}, query.Clauses("SELECT consumer_name, message_id", "FROM "+r.s.sql.held, "WHERE event_id = ?"), sqlvalue.EncodeText(id))
 	if err != nil {
 		return nil, fmt.Errorf("sqlstore: find the held messages with ID %q: %w", id, err)
 	}

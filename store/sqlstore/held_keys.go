@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -33,7 +34,7 @@ func (s *backend) HeldKeys(ctx context.Context, consumer string, filter storage.
 	for among := range slices.Chunk(filter.Among, keysInStatement) {
 		hashes := make([]string, len(among))
 		for i, key := range among {
-			hashes[i] = string(schema.HashKey(key))
+			hashes[i] = string(sqlvalue.HashKey(key))
 		}
 		heads, args := s.headsOf(consumer, hashes)
 		if err = s.read(ctx, add, query.Clauses("SELECT h.ordering_key", heads), args...); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -102,7 +103,7 @@ func (t *transaction) logEach(e yekbar.AuditEntry, positions []int64, end string
 		"FROM "+t.store.sql.held,
 		"WHERE "+at,
 		"ORDER BY position",
-	), append([]any{schema.EncodeText(e.By.Name), schema.EncodeText(e.By.Reason), e.Action, e.Batch}, args...)...)
+	), append([]any{sqlvalue.EncodeText(e.By.Name), sqlvalue.EncodeText(e.By.Reason), e.Action, e.Batch}, args...)...)
 }
 
 func sortByPosition(hs []*yekbar.HeldMessage) {

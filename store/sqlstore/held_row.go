@@ -7,7 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
@@ -34,7 +34,7 @@ func (s *backend) heldRow(h *yekbar.HeldMessage, position *int64) (r newRow) {
 	}
 	var keyHash []byte
 	if h.Ordered {
-		keyHash = schema.HashKey(m.OrderingKey)
+		keyHash = sqlvalue.HashKey(m.OrderingKey)
 	}
 	for _, c := range []struct {
 		name  string
@@ -45,17 +45,17 @@ func (s *backend) heldRow(h *yekbar.HeldMessage, position *int64) (r newRow) {
 		{"state", string(h.State)},
 		{"reason", h.Reason},
 		{"attempts", h.Attempts},
-		{"errors", schema.EncodeErrors(h.Errors)},
+		{"errors", sqlvalue.EncodeErrors(h.Errors)},
 		{"ordered", h.Ordered},
 		{"key_hash", query.BytesOrNull(keyHash)},
-		{"topic", schema.EncodeText(m.Topic)},
-		{"ordering_key", schema.EncodeText(m.OrderingKey)},
-		{"event_id", schema.EncodeText(m.ID)},
-		{"event_source", schema.EncodeText(m.Source)},
-		{"event_type", schema.EncodeText(m.Type)},
-		{"event_subject", schema.EncodeText(m.Subject)},
-		{"event_time", schema.EncodeTime(m.Time)},
-		{"headers", schema.EncodeHeader(m.Header)},
+		{"topic", sqlvalue.EncodeText(m.Topic)},
+		{"ordering_key", sqlvalue.EncodeText(m.OrderingKey)},
+		{"event_id", sqlvalue.EncodeText(m.ID)},
+		{"event_source", sqlvalue.EncodeText(m.Source)},
+		{"event_type", sqlvalue.EncodeText(m.Type)},
+		{"event_subject", sqlvalue.EncodeText(m.Subject)},
+		{"event_time", sqlvalue.EncodeTime(m.Time)},
+		{"headers", sqlvalue.EncodeHeader(m.Header)},
 		{"payload", query.BytesOrNull(m.Payload)},
 		{"raw", query.BytesOrNull(h.Raw)},
 		{"fingerprint", query.BytesOrNull(h.Fingerprint)},
@@ -92,15 +92,15 @@ func scanHeld(rows *sql.Rows, more ...any) (*yekbar.HeldMessage, error) {
 		&m.Payload, &h.Raw, &h.Fingerprint,
 	}, more...)...)
 	if err == nil {
-		h.Errors, err = schema.DecodeErrors(errors)
+		h.Errors, err = sqlvalue.DecodeErrors(errors)
 	}
 	if err == nil {
-		m.Header, err = schema.DecodeHeader(header)
+		m.Header, err = sqlvalue.DecodeHeader(header)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read held message %q of consumer %q: %w", h.MessageID, h.Consumer, err)
 	}
-	h.At, h.Due, m.Time = at.Time, due.Time, schema.DecodeTime(eventTime)
+	h.At, h.Due, m.Time = at.Time, due.Time, sqlvalue.DecodeTime(eventTime)
 	h.Version = storage.ContentVersion(&h)
 	return &h, nil
 }

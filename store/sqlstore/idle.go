@@ -12,12 +12,12 @@ import (
 	"github.com/yekbar-go/yekbar/internal/sql/sqlconn"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
-	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/internal/storage/txsetting"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 )
 
-// The server ends a transaction whose client stays silent: see schema.IdleLimit. It also ends
-// a wait for a lock that outlasts the transaction's deadline: see schema.LimitStatementsSQL. Where
+// The server ends a transaction whose client stays silent: see txsetting.IdleLimit. It also ends
+// a wait for a lock that outlasts the transaction's deadline: see txsetting.LimitStatementsSQL. Where
 // they can, these limits travel with a statement that is sent anyway.
 //
 //   - PostgreSQL: with BEGIN in the store's own transactions, else with the claim or readXID.
@@ -28,9 +28,9 @@ import (
 
 func (t *transaction) idleLimit() time.Duration {
 	if t.own {
-		return schema.OwnIdleLimit
+		return txsetting.OwnIdleLimit
 	}
-	return schema.IdleLimit(t.ctx)
+	return txsetting.IdleLimit(t.ctx)
 }
 
 // idleAfterBegin returns the idle limit that the first statement must set on PostgreSQL. It is 0 if
@@ -45,8 +45,8 @@ func (t *transaction) idleAfterBegin() time.Duration {
 // limitOwnPostgreSQL returns a SELECT that sets the limits of one of the store's own transactions.
 // Without a deadline, as in a migration, its statements may take any time.
 func (t *transaction) limitOwnPostgreSQL() string {
-	byDeadline := "'" + millis(schema.IdleLimit(t.ctx)) + "'"
-	return sqltext.LimitOwnTransaction() + ", " + schema.LimitStatementsSQL(byDeadline)
+	byDeadline := "'" + millis(txsetting.IdleLimit(t.ctx)) + "'"
+	return sqltext.LimitOwnTransaction() + ", " + txsetting.LimitStatementsSQL(byDeadline)
 }
 
 // limitsMariaDB returns the assignments for a SET of both limits, and the statement that undoes them.

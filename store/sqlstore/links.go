@@ -7,6 +7,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlsize"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -29,7 +30,7 @@ func (s *txSession) addLinked(ctx context.Context, insert string, part sqlsize.C
 	rows := func(row string) string { return strings.TrimSuffix(strings.Repeat("("+row+"), ", n), ", ") }
 	argsWith := func(last func(i int64) []any) (args []any) {
 		for i, m := range part.Rows {
-			args = append(append(args, schema.MessageLink(ctx, m).Values()...), last(int64(i))...)
+			args = append(append(args, sqlvalue.MessageLink(ctx, m).Values()...), last(int64(i))...)
 		}
 		return args
 	}
@@ -77,5 +78,5 @@ func (s *txSession) insertPlanned(ctx context.Context, h *yekbar.HeldMessage) (f
 	}
 
 	link := query.Clauses("INSERT INTO "+s.store.sql.Table(schema.MessageLinks)+" ("+query.LinkColumns+")", "VALUES ("+sqltext.Marks(linkValues)+")")
-	return schema.MessageLinks, s.exec(ctx, link, schema.EffectLink(ctx, h).Values()...)
+	return schema.MessageLinks, s.exec(ctx, link, sqlvalue.EffectLink(ctx, h).Values()...)
 }

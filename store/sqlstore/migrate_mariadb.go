@@ -10,7 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/sql/sqlconn"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
-	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/internal/storage/txsetting"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -59,7 +59,7 @@ func (s *backend) withMigrationLockMariaDB(ctx context.Context, change func(cont
 		_, err = conn.ExecContext(ctx, migrationSessionVitess)
 	default:
 		defer undoOrDiscard(ctx, conn, sqltext.RestoreIdle) // the lock lasts as long as the session
-		_, err = conn.ExecContext(ctx, "SET "+sqltext.LimitIdle(schema.OwnIdleLimit))
+		_, err = conn.ExecContext(ctx, "SET "+sqltext.LimitIdle(txsetting.OwnIdleLimit))
 	}
 	if err != nil {
 		return false, fmt.Errorf("sqlstore: set up the session of the migration: %w", s.explainQuery(ctx, conn, err))

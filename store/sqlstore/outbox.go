@@ -13,6 +13,8 @@ import (
 	"github.com/yekbar-go/yekbar/internal/records/initialrows"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlsize"
 	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
+	"github.com/yekbar-go/yekbar/internal/storage/tablerepair"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/relayqueue"
@@ -42,7 +44,7 @@ func (s *txSession) Installation(ctx context.Context) (string, error) {
 	var id string
 	err := s.tx.QueryRowContext(private(ctx), "SELECT id FROM "+s.store.sql.Table(schema.Installation)).Scan(&id)
 	if errors.Is(err, sql.ErrNoRows) {
-		err = schema.ErrNoInstallation
+		err = tablerepair.ErrNoInstallation
 	}
 	if err != nil {
 		return "", s.failed("the installation's ID is not read", schema.Installation, err)
@@ -101,7 +103,7 @@ func (s *txSession) queryAdded(ctx context.Context, m *yekbar.Message) ([]*yekba
 		"FROM "+d.Table(schema.OutboxMessages),
 		"WHERE (state = 'waiting' OR state = 'scheduled') AND topic = ? AND event_source = ? AND event_id = ?",
 	)
-	return query.All(s.reader(ctx), scanAdded, text, schema.EncodeText(m.Topic), schema.EncodeText(m.Source), schema.EncodeText(m.ID))
+	return query.All(s.reader(ctx), scanAdded, text, sqlvalue.EncodeText(m.Topic), sqlvalue.EncodeText(m.Source), sqlvalue.EncodeText(m.ID))
 }
 
 // scanAdded scans a row of queryAdded.
@@ -111,7 +113,7 @@ func scanAdded(rows *sql.Rows) (*yekbar.Message, error) {
 		return nil, err
 	}
 	for _, text := range []*string{&m.Type, &m.Subject, &m.OrderingKey} {
-		decoded, err := schema.DecodeText(*text)
+		decoded, err := sqlvalue.DecodeText(*text)
 		if err != nil {
 			return nil, err
 		}
@@ -174,7 +176,7 @@ func (s *txSession) lockKeys(ctx context.Context, ms []*yekbar.Message) error {
 
 // lockNumber returns the number of an ordering key's lock. Each schema has its own numbers.
 func (s *txSession) lockNumber(orderingKey string) int64 {
-	hash := schema.HashKey("yekbar outbox\x00" + s.store.names.SchemaName() + "\x00" + orderingKey)
+	hash := sqlvalue.HashKey("yekbar outbox\x00" + s.store.names.SchemaName() + "\x00" + orderingKey)
 	return int64(binary.BigEndian.Uint64(hash))
 }
 

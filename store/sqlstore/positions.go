@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -38,7 +39,7 @@ func (s *backend) SavePositions(ctx context.Context, consumer string, positions 
 func (t *transaction) savePositions(consumer string, partitions []string, positions map[string]string) error {
 	var args []any
 	for _, p := range partitions {
-		args = append(args, consumer, schema.EncodeText(p), schema.EncodeText(positions[p]))
+		args = append(args, consumer, sqlvalue.EncodeText(p), sqlvalue.EncodeText(positions[p]))
 	}
 	d := t.store.sql
 	return t.Exec(query.Clauses(

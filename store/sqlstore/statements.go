@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"github.com/yekbar-go/yekbar/internal/storage/entitysql"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -20,7 +21,7 @@ type statements struct {
 	setResult    string // consumer, message ID, result
 	dropEnvelope string // consumer, message ID
 
-	raiseVersions string // PostgreSQL: schema.RaiseVersionsArgs
+	raiseVersions string // PostgreSQL: entitysql.RaiseVersionsArgs
 }
 
 func newStatements(d Dialect, n schema.Names) statements {
@@ -55,7 +56,7 @@ func newStatements(d Dialect, n schema.Names) statements {
 		s.claimOne = claimOneTextPostgreSQL(s)
 		s.readOne = readOneTextPostgreSQL(s)
 		s.claimMany = claimManyTextPostgreSQL(s)
-		s.raiseVersions = n.RaiseVersionsSQL()
+		s.raiseVersions = entitysql.RaiseVersionsSQL(n)
 	case SQLite:
 		s.claimOne = claimOneTextSQLite(s)
 	}

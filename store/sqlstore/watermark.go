@@ -161,7 +161,7 @@ func (t *transaction) setWatermarks(rows []consumerRow) error {
 	), args...)
 }
 
-func (t *transaction) setPruning(consumer string, p schema.Pruning) error {
+func (t *transaction) setPruning(consumer string, p storage.Pruning) error {
 	value := t.store.sql.TimeValue
 	return t.setConsumer(consumer,
 		"first_seen = ?, watermark = ?, watermark_called_at = ?, published_watermark = ?, published_at = ?, prunable_watermark = ?",

@@ -7,8 +7,8 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/internal/storage/trail"
-	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 func (s store) Trail() trail.Reader { return trailReader{s.Database.Trail(), s.p, s.Database} }
@@ -115,12 +115,12 @@ func (l trailReader) Outbox(ctx context.Context, positions []int64, ids []string
 // its topic or its effect. It needs the lock.
 func (w *world) expectLink(ctx context.Context, tx any, it *item, name string) {
 	cause, _ := yekbar.CauseFrom(ctx)
-	link := schema.Link{Effect: it.is("e"), Name: name, MessageID: it.id, CauseConsumer: cause.Consumer, CauseID: cause.MessageID}
+	link := sqlvalue.Link{Effect: it.is("e"), Name: name, MessageID: it.id, CauseConsumer: cause.Consumer, CauseID: cause.MessageID}
 	if !link.Effect {
 		link.MessageID = cause.Consumer + " " + it.id
 	}
 	if w.on["links"] {
-		w.atCommit(tx, func() { it.links = []schema.Link{link} })
+		w.atCommit(tx, func() { it.links = []sqlvalue.Link{link} })
 	}
 }
 
@@ -131,7 +131,7 @@ func (w *world) checkLinks() {
 	for n := range w.serial {
 		ids = append(ids, fmt.Sprint("r", n+1), fmt.Sprint("e", n+1))
 	}
-	got := map[string][]schema.Link{}
+	got := map[string][]sqlvalue.Link{}
 	for some := range slices.Chunk(ids, 1000) {
 		for _, l := range must.Get(w.orders.db.Trail().Links(background, some, 2*len(some))) {
 			_, _, id := yekbar.SplitIdentity(l.MessageID)
@@ -139,7 +139,7 @@ func (w *world) checkLinks() {
 		}
 	}
 	for _, id := range ids {
-		var want []schema.Link
+		var want []sqlvalue.Link
 		if it := w.items[id]; it != nil {
 			want = it.links
 		}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 )
 
 // An item is something that must get done once. Its name says what it is:
@@ -60,9 +60,9 @@ type state struct {
 	discarded bool
 	erased    bool // or expired, before it was applied
 	corrected bool
-	plannedAs string        // the name under which an effect waits; two names have no common order
-	answer    string        // to a request
-	links     []schema.Link // of a row or an effect
+	plannedAs string          // the name under which an effect waits; two names have no common order
+	answer    string          // to a request
+	links     []sqlvalue.Link // of a row or an effect
 }
 
 func (it *item) is(prefix string) bool { return strings.HasPrefix(it.name, prefix) }

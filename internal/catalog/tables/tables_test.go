@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar/internal/catalog/tables"
+	"github.com/yekbar-go/yekbar/internal/storage/tablerepair"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -20,14 +21,14 @@ func columnsOf(table tables.Table) []string {
 
 func migrated(t *testing.T, d schema.Dialect, version int) map[string][]string {
 	t.Helper()
-	columns, err := schema.ColumnsAt(d, version)
+	columns, err := tablerepair.ColumnsAt(d, version)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return columns
 }
 
-// schema.ColumnsAt knows only tables that have an entry, so this test reads the statements.
+// tablerepair.ColumnsAt knows only tables that have an entry, so this test reads the statements.
 func TestEachMigratedTableHasAnEntry(t *testing.T) {
 	create := regexp.MustCompile(`CREATE (?:\w+ )?TABLE (?:IF NOT EXISTS )?(\S+)`)
 	for _, d := range schema.Dialects() {

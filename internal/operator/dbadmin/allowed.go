@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
+	"github.com/yekbar-go/yekbar/internal/storage/tablerepair"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -42,7 +43,7 @@ func (db DB) allowedPostgreSQL(ctx context.Context, table string, rights []strin
 	return err
 }
 
-var mariaDBColumns = sync.OnceValues(func() (map[string][]string, error) { return schema.Columns(schema.MariaDB) })
+var mariaDBColumns = sync.OnceValues(func() (map[string][]string, error) { return tablerepair.Columns(schema.MariaDB) })
 
 // allowedMariaDB tries, because the catalog lacks the rights that come from roles. EXPLAIN needs
 // the same rights as its statement, and changes nothing.

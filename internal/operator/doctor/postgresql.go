@@ -31,7 +31,7 @@ func (e *examination) postgresql() {
 	e.judge(isolation != "read committed", "isolation", Warning,
 		"set it to read committed for this role or database. If you need this level, keep it, and retry your own transactions (ClaimTx) after serialization failures",
 		"default_transaction_isolation is %s; pgxstore's handlers use it unless Config.Isolation is set; sqlstore sets its own level", isolation)
-	if commit == "off" { // see schema.DurableSQL
+	if commit == "off" { // see txsetting.DurableSQL
 		commit = "on for Yekbar's commits"
 	}
 	switch {

@@ -12,7 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 )
 
 // A head is the first line of a copy, as JSON. The payload follows it, and then
@@ -96,8 +96,8 @@ func Encode(h *yekbar.HeldMessage) ([]byte, error) {
 	}
 	line, err := json.Marshal(head{
 		State: h.State, Reason: h.Reason, Errors: h.Errors, Attempts: h.Attempts, Ordered: h.Ordered, Position: h.Position, At: h.At,
-		Topic: schema.EncodeText(m.Topic), OrderingKey: schema.EncodeText(m.OrderingKey), ID: schema.EncodeText(m.ID), Source: schema.EncodeText(m.Source),
-		Type: schema.EncodeText(m.Type), Subject: schema.EncodeText(m.Subject), Time: schema.EncodeTime(m.Time), Header: schema.EncodeHeader(m.Header),
+		Topic: sqlvalue.EncodeText(m.Topic), OrderingKey: sqlvalue.EncodeText(m.OrderingKey), ID: sqlvalue.EncodeText(m.ID), Source: sqlvalue.EncodeText(m.Source),
+		Type: sqlvalue.EncodeText(m.Type), Subject: sqlvalue.EncodeText(m.Subject), Time: sqlvalue.EncodeTime(m.Time), Header: sqlvalue.EncodeHeader(m.Header),
 		Fingerprint: h.Fingerprint, PayloadBytes: size(m.Payload), RawBytes: size(h.Raw), PayloadAt: payloadAt,
 	})
 	if err != nil {
@@ -124,7 +124,7 @@ func DecodeHead(detail []byte) (*storage.Head, error) {
 	if err := json.Unmarshal(line, &c); err != nil {
 		return nil, fmt.Errorf("%w: %w", errNoCopy, err)
 	}
-	key, err := schema.DecodeText(c.OrderingKey)
+	key, err := sqlvalue.DecodeText(c.OrderingKey)
 	return &storage.Head{HeldMessage: yekbar.HeldMessage{
 		State: c.State, Reason: c.Reason, Errors: c.Errors[max(len(c.Errors)-1, 0):], Attempts: c.Attempts, Ordered: c.Ordered, Position: c.Position, At: c.At,
 		Message: yekbar.Message{OrderingKey: key},
@@ -161,5 +161,5 @@ func Decode(detail []byte) (*yekbar.HeldMessage, error) {
 		}
 		*part.to, rest = rest[:*part.size:*part.size], rest[*part.size:]
 	}
-	return h, schema.DecodeMessage(&h.Message, c.Time, c.Header)
+	return h, sqlvalue.DecodeMessage(&h.Message, c.Time, c.Header)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/storage/erasure"
-	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 )
 
 // Trace describes an entry of the audit log that has content. It needs only the first line
@@ -21,7 +21,7 @@ func Trace(e *yekbar.AuditEntry) erasure.Trace {
 	line, _, _ := bytes.Cut(e.Detail, []byte("\n"))
 	if c := (head{}); audit.Of(e.Action).KeepsCopy() && json.Unmarshal(line, &c) == nil {
 		m := yekbar.Message{Source: c.Source, ID: c.ID, Topic: c.Topic, OrderingKey: c.OrderingKey}
-		_ = schema.DecodeMessage(&m, nil, "[]") // a damaged text stays as it is stored
+		_ = sqlvalue.DecodeMessage(&m, nil, "[]") // a damaged text stays as it is stored
 		t.Source = m.Source
 		t.ID = m.ID
 		t.Key = m.OrderingKey

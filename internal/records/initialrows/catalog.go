@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/catalog/tables"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
+	"github.com/yekbar-go/yekbar/internal/storage/tablerepair"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -72,7 +73,7 @@ WHERE m.type = 'table' AND m.rootpage > 0`, nil
 func (i *inspection) inferVersion() {
 	var known map[string][]string // the columns of the version before
 	for version := 1; version <= schema.Version; version++ {
-		columns, _ := schema.ColumnsAt(i.dialect, version) // Inspect has checked the dialect
+		columns, _ := tablerepair.ColumnsAt(i.dialect, version) // Inspect has checked the dialect
 		for table, want := range columns {
 			isNew := len(known[table]) == 0
 			complete := len(without(want, i.columns[table])) == 0

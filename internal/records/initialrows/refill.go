@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/catalog/tables"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
+	"github.com/yekbar-go/yekbar/internal/storage/tablerepair"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -57,7 +58,7 @@ func (s State) create(chosen func(tables.Table) bool) (statements []string) {
 		}
 
 		// Inspect has checked the names.
-		text, _ := s.names.MakeTableAt(s.dialect, table.Name, min(s.Version, schema.Version))
+		text, _ := tablerepair.MakeTableAt(s.names, s.dialect, table.Name, min(s.Version, schema.Version))
 		for statement := range strings.SplitSeq(text, "; ") {
 			if !strings.HasPrefix(statement, "INSERT") {
 				statements = append(statements, statement)

@@ -8,15 +8,15 @@
 //
 //  1. Only claims that were applied before the watermark are deleted. The claims of parked and
 //     dead messages stay (store/sqlstore/retention.go).
-//  2. The watermark stays one retention behind the database's clock (store/schema/pruning.go). A
+//  2. The watermark stays one retention behind the database's clock (internal/storage/pruning.go). A
 //     worker refuses a retention that is shorter than the broker's redeliveries, unless the user
 //     gives a reason (worker/config_fit.go).
 //  3. The watermark doesn't jump after a downtime, when the backlog still needs the old claims. It
 //     moves at most twice as fast as the clock, and a gap between two moves counts as ten minutes at
-//     most (store/schema/pruning.go). During an outage a worker doesn't prune
+//     most (internal/storage/pruning.go). During an outage a worker doesn't prune
 //     (worker/internal/chore/pruning.go).
 //  4. Claims are deleted by a watermark only after it has been stored for a minute
-//     (store/schema/pruning.go). So a worker that has just read the watermark has that minute
+//     (internal/storage/pruning.go). So a worker that has just read the watermark has that minute
 //     to look for a claim.
 //  5. A worker never applies a delivery that the broker or the producer dates before the watermark.
 //     For a delivery that may be so old, it needs a watermark that it has read within the last

@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -105,7 +106,7 @@ func read(ctx context.Context, db *sql.DB, d schema.Dialect, tables schema.Names
 	}
 
 	// A subscription that can't be decoded equals no other.
-	c.Subscription, _ = schema.DecodeText(c.Subscription)
+	c.Subscription, _ = sqlvalue.DecodeText(c.Subscription)
 	return c, nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage/errorclass"
 	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -150,7 +151,7 @@ func FromServer(err error) (class error, ok bool) { //nolint:revive // class is 
 		return sqlscan.ClassifyMySQL(number, message), true
 	}
 	if code, ok := Code(err); ok {
-		return schema.ClassifySQLite(code), true
+		return errorclass.ClassifySQLite(code), true
 	}
 	return nil, false
 }
@@ -160,13 +161,13 @@ func FromServer(err error) (class error, ok bool) { //nolint:revive // class is 
 // is true if it did so because of a unique key.
 func FromOwnTable(err error) (class error, duplicate bool) { //nolint:revive // class is a result, not a failure
 	if state, ok := State(err); ok {
-		return schema.ClassifyOwnSQLState(state), state == "23505"
+		return errorclass.ClassifyOwnSQLState(state), state == "23505"
 	}
 	if number, ok := Number(err); ok {
-		return schema.ClassifyOwnMySQL(number), number == 1062
+		return errorclass.ClassifyOwnMySQL(number), number == 1062
 	}
 	if code, ok := Code(err); ok {
-		return schema.ClassifyOwnSQLite(code), false
+		return errorclass.ClassifyOwnSQLite(code), false
 	}
 	return nil, false
 }

@@ -4,16 +4,16 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/internal/storage/txsetting"
 )
 
-// LimitOwnTransaction gives a PostgreSQL transaction schema.OwnIdleLimit.
+// LimitOwnTransaction gives a PostgreSQL transaction txsetting.OwnIdleLimit.
 //
 // A server that can't get rid of a large answer is not idle. tcp_user_timeout ends that wait.
 // Systems other than Linux would log a complaint about it for each transaction.
 func LimitOwnTransaction() string {
-	millis := fmt.Sprintf("'%d'", schema.OwnIdleLimit.Milliseconds())
-	return "SELECT " + schema.LimitIdleSQL(millis) + `, CASE
+	millis := fmt.Sprintf("'%d'", txsetting.OwnIdleLimit.Milliseconds())
+	return "SELECT " + txsetting.LimitIdleSQL(millis) + `, CASE
   WHEN pg_catalog.current_setting('tcp_user_timeout') = '0' AND pg_catalog.version() LIKE '%linux%'
   THEN pg_catalog.set_config('tcp_user_timeout', ` + millis + `, true) END`
 }

@@ -5,13 +5,13 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/internal/storage/errorclass"
 )
 
 // Some codes stand both for a mistake of the handler and for an object that the database
 // lacks, as after an incomplete restore. The rest of the error tells them apart.
 
-// ClassifyPostgreSQL is schema.ClassifySQLState for a whole error. routine is the function of
+// ClassifyPostgreSQL is errorclass.ClassifySQLState for a whole error. routine is the function of
 // the server that reported it.
 func ClassifyPostgreSQL(code, routine, message string) error {
 	lacks := false
@@ -26,14 +26,14 @@ func ClassifyPostgreSQL(code, routine, message string) error {
 	if lacks {
 		return yekbar.ErrEnvironment
 	}
-	return schema.ClassifySQLState(code)
+	return errorclass.ClassifySQLState(code)
 }
 
-// ClassifyMySQL is schema.ClassifyMySQL for a whole error.
+// ClassifyMySQL is errorclass.ClassifyMySQL for a whole error.
 func ClassifyMySQL(number uint16, message string) error {
 	// ER_SP_DOES_NOT_EXIST has the keyword of the missing object in every language.
 	if number == 1305 && !strings.Contains(" "+message, " SAVEPOINT ") {
 		return yekbar.ErrEnvironment
 	}
-	return schema.ClassifyMySQL(number)
+	return errorclass.ClassifyMySQL(number)
 }

@@ -1,7 +1,5 @@
-// Package sqlscan is internal to Yekbar's stores, and may change in any
-// release. It finds the statements in an SQL text, and says which of them begin
-// or end a transaction. With it, stores refuse a handler's COMMIT before it is
-// sent.
+// Package sqlscan finds the statements in an SQL text, and says which of them begin or end a
+// transaction. With it, stores refuse a handler's COMMIT before it is sent.
 //
 //	s, ok := sqlscan.Boundary(schema.PostgreSQL, "UPDATE stock SET units = 0; COMMIT")
 //	// ok is true, and s.Kind is sqlscan.Commit

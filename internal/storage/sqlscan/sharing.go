@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage/txsetting"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -107,7 +108,7 @@ func Lasting(sql string) string {
 // onlyMakesDurable reports whether a text's only set_config is Yekbar's own, which the claim of the
 // transaction has run already.
 func onlyMakesDurable(sql string) bool {
-	return strings.Contains(sql, schema.DurableSQL) && strings.Count(sql, "set_config") == 1
+	return strings.Contains(sql, txsetting.DurableSQL) && strings.Count(sql, "set_config") == 1
 }
 
 // LastingPostgreSQL returns one row if the transaction has used a temporary table, or has

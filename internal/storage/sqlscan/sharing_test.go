@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
+	"github.com/yekbar-go/yekbar/internal/storage/txsetting"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -53,10 +54,10 @@ func TestValuesLeaveNoState(t *testing.T) {
 
 // Outbox messages and those of the queue table must not keep messages from sharing a transaction.
 func TestDurableCommitsLeaveNoState(t *testing.T) {
-	if got := sqlscan.Lasting("INSERT INTO t VALUES (1) RETURNING " + schema.DurableSQL); got != "" {
+	if got := sqlscan.Lasting("INSERT INTO t VALUES (1) RETURNING " + txsetting.DurableSQL); got != "" {
 		t.Errorf("got %q, want no state", got)
 	}
-	if got := sqlscan.Lasting("SELECT set_config('role', 'clerk', true) WHERE " + schema.DurableSQL); got != "set_config" {
+	if got := sqlscan.Lasting("SELECT set_config('role', 'clerk', true) WHERE " + txsetting.DurableSQL); got != "set_config" {
 		t.Errorf("got %q, want set_config", got)
 	}
 }

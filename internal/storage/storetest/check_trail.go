@@ -13,8 +13,8 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/internal/storage/trail"
-	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 // These checks are for Yekbar's own stores. They are skipped for others.
@@ -51,7 +51,7 @@ func causedBy(ctx context.Context, key string) context.Context {
 }
 
 // wantLinks compares links, in any order.
-func (e *env[Tx]) wantLinks(read func(context.Context, []string, int) ([]trail.Link, error), ids []string, want ...schema.Link) []trail.Link {
+func (e *env[Tx]) wantLinks(read func(context.Context, []string, int) ([]trail.Link, error), ids []string, want ...sqlvalue.Link) []trail.Link {
 	e.Helper()
 	links := get(e, "reading links", func() ([]trail.Link, error) { return read(e.ctx, ids, 100) })
 	left := slices.Clone(want)
@@ -86,8 +86,8 @@ func linksCommit[Tx any](plain *env[Tx]) {
 			return then
 		}
 	}
-	linksOf := func(consumer, cause, id string) []schema.Link {
-		return []schema.Link{
+	linksOf := func(consumer, cause, id string) []sqlvalue.Link {
+		return []sqlvalue.Link{
 			{Name: "orders", MessageID: "/shop " + id, CauseConsumer: consumer, CauseID: cause},
 			{Name: "it's \xff", MessageID: id + "-b", CauseConsumer: consumer, CauseID: cause},
 			{Effect: true, Name: suite, MessageID: id, CauseConsumer: consumer, CauseID: cause},
@@ -138,7 +138,7 @@ func linksPruned[Tx any](plain *env[Tx]) {
 			e.Errorf("PruneLinks with a limit of 2 deleted %d links, want %d", n, want)
 		}
 	}
-	e.wantLinks(r.Links, []string{"a", "b", "c", "d"}, schema.Link{Name: "orders", MessageID: "d"})
+	e.wantLinks(r.Links, []string{"a", "b", "c", "d"}, sqlvalue.Link{Name: "orders", MessageID: "d"})
 }
 
 // jumpsFindAll makes claims whose scopes, sources and IDs begin with each other, and sort

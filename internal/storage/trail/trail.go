@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 )
 
 // KeepLinks is how long links are kept.
@@ -83,7 +83,7 @@ type Record struct {
 
 // A Link is a row of message_links.
 type Link struct {
-	schema.Link
+	sqlvalue.Link
 	At       time.Time
 	Position int64 // at which the message was added to the outbox; 0: it is an effect
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -21,7 +22,7 @@ import (
 
 func init() { //nolint:gochecknoinits // the driver has no other place for functions
 	sqlite.MustRegisterDeterministicScalarFunction("hash_key", 1, func(_ *sqlite.FunctionContext, args []driver.Value) (driver.Value, error) {
-		return schema.HashKey(args[0].(string)), nil
+		return sqlvalue.HashKey(args[0].(string)), nil
 	})
 }
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 )
 
 // A held message is the same after it was stored and read.
@@ -29,7 +29,7 @@ func TestPgxStoreHeldMessageSurvives(t *testing.T) {
 			t.Fatal(err)
 		}
 		text := func(s string) string {
-			d, err := schema.DecodeText(s)
+			d, err := sqlvalue.DecodeText(s)
 			if err != nil {
 				t.Error(err)
 			}
@@ -39,10 +39,10 @@ func TestPgxStoreHeldMessageSurvives(t *testing.T) {
 		if text(id) != m.ID || text(source) != m.Source || text(kind) != m.Type || text(subject) != m.Subject || text(topic) != m.Topic || text(key) != m.OrderingKey {
 			t.Errorf("attributes: %q %q %q %q %q %q", id, source, kind, subject, topic, key)
 		}
-		if gotHeader, err := schema.DecodeHeader(header); err != nil || !reflect.DeepEqual(gotHeader, m.Header) {
+		if gotHeader, err := sqlvalue.DecodeHeader(header); err != nil || !reflect.DeepEqual(gotHeader, m.Header) {
 			t.Errorf("headers: %v, %v", gotHeader, err)
 		}
-		if gotErrs, err := schema.DecodeErrors(errs); err != nil || !reflect.DeepEqual(gotErrs, h.Errors) {
+		if gotErrs, err := sqlvalue.DecodeErrors(errs); err != nil || !reflect.DeepEqual(gotErrs, h.Errors) {
 			t.Errorf("errors: %v, %v", gotErrs, err)
 		}
 		if gotAt, err := time.Parse(time.RFC3339Nano, at); err != nil || !gotAt.Equal(m.Time) {

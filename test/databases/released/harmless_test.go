@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/storage/settings"
+	"github.com/yekbar-go/yekbar/internal/storage/tablerepair"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -110,7 +111,7 @@ func (s *site) age(hours int) {
 		schema.MariaDB:    "%s - INTERVAL %d HOUR",
 		schema.SQLite:     "strftime('%%Y-%%m-%%dT%%H:%%M:%%fZ', %s, '-%d hours')",
 	}[s.dialect]
-	tables, err := schema.ColumnsAt(s.dialect, schema.Version)
+	tables, err := tablerepair.ColumnsAt(s.dialect, schema.Version)
 	must.Succeed(s, err)
 	for table, columns := range tables {
 		for _, column := range columns {

@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
+	"github.com/yekbar-go/yekbar/internal/storage/tablerepair"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/databases/released/shop"
@@ -83,7 +84,7 @@ func (s *site) asClerk(version int) *site {
 			}
 		}
 	})
-	tables, err := schema.ColumnsAt(s.dialect, version)
+	tables, err := tablerepair.ColumnsAt(s.dialect, version)
 	must.Succeed(s, err)
 	const grant = "GRANT SELECT, INSERT, UPDATE, DELETE ON %s TO %s"
 	s.exec(fmt.Sprintf(grant, "applied", user))

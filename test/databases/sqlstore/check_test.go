@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage/tablerepair"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -188,7 +189,7 @@ func TestSQLStoreCheckNamesWhatIsMissing(t *testing.T) {
 			t.Helper()
 			alter(t, d, db, text)
 		}
-		columns, err := schema.Columns(dialect)
+		columns, err := tablerepair.Columns(dialect)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -242,7 +243,7 @@ func TestSQLStoreCheckNamesWhatIsMissing(t *testing.T) {
 			name := schema.Names{}.Table(dialect, table)
 			missing = append(missing, "table "+name+" is missing")
 			for _, column := range names {
-				if repair, err := (schema.Names{}).MakeColumn(dialect, table, column); err != nil {
+				if repair, err := tablerepair.MakeColumn(schema.Names{}, dialect, table, column); err != nil {
 					t.Fatal(err)
 				} else if repair != "" {
 					exec("ALTER TABLE " + name + " DROP COLUMN " + schema.Quote(dialect, column))

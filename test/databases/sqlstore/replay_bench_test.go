@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 )
@@ -21,7 +22,7 @@ func (o *operatorTest) buryMany(n int) {
 		var claims, held []string
 		for i := from; i < min(from+rows, n); i++ {
 			id := fmt.Sprintf("%08x-order", uint32(i)*2654435761) //nolint:gosec // it wraps on purpose
-			errors := schema.EncodeErrors([]string{"the first attempt failed", fmt.Sprintf("reserve the stock: there is no article %d", i)})
+			errors := sqlvalue.EncodeErrors([]string{"the first attempt failed", fmt.Sprintf("reserve the stock: there is no article %d", i)})
 			claims = append(claims, fmt.Sprintf("('c', '%s', 'dead')", id))
 			held = append(held, fmt.Sprintf("('c', '%s', 'dead', 'attempts', 2, '%s', 'orders', '', '%[1]s', '', '', '', '[]', %[3]s)", id, errors, o.year(2001)))
 		}

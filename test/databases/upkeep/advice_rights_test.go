@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage/tablerepair"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/yekbartest"
@@ -37,7 +38,7 @@ func forClerk(statements string) step {
 		if s.dialect == schema.PostgreSQL {
 			grants = append(grants, "GRANT USAGE ON SCHEMA yekbar TO CLERK")
 		}
-		for table := range must.Get(schema.Columns(s.dialect)) {
+		for table := range must.Get(tablerepair.Columns(s.dialect)) {
 			grants = append(grants, "GRANT SELECT, INSERT, UPDATE, DELETE ON {"+table+"} TO CLERK")
 		}
 

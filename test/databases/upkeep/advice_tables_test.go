@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage/tablerepair"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -42,7 +43,7 @@ func TestAdviceAboutDroppedTables(t *testing.T) {
 	}, {
 		name: "all but the claims and the version", on: onServers, refusal: "is missing",
 		cause: func(s *site) {
-			for table := range must.Get(schema.Columns(s.dialect)) {
+			for table := range must.Get(tablerepair.Columns(s.dialect)) {
 				if table != schema.ProcessedMessages && table != schema.SchemaVersion {
 					s.exec("DROP TABLE {" + table + "}")
 				}

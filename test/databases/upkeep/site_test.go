@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/storage/tablerepair"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
@@ -131,7 +132,7 @@ func (s *site) truncate(version int) {
 		schema.MariaDB:    "TRUNCATE {%s}",
 		schema.SQLite:     "DELETE FROM {%s}",
 	}[s.dialect]
-	for table := range must.Get(schema.ColumnsAt(s.dialect, version)) {
+	for table := range must.Get(tablerepair.ColumnsAt(s.dialect, version)) {
 		s.exec(fmt.Sprintf(statement, table))
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
@@ -89,7 +90,7 @@ func (f *filler) numbers() {
 	f.exec("CREATE TABLE numbers (n INTEGER PRIMARY KEY, hash " + map[schema.Dialect]string{schema.PostgreSQL: "bytea", schema.MariaDB: "VARBINARY(16)", schema.SQLite: "BLOB"}[f.dialect] + ")")
 	rows := make([]string, fillChunk)
 	for n := range rows {
-		rows[n] = fmt.Sprintf("(%d, %s)", n, f.bytes(schema.HashKey(fmt.Sprint("customer-", n))))
+		rows[n] = fmt.Sprintf("(%d, %s)", n, f.bytes(sqlvalue.HashKey(fmt.Sprint("customer-", n))))
 	}
 	f.exec("INSERT INTO numbers (n, hash) VALUES " + strings.Join(rows, ", "))
 }

@@ -18,7 +18,7 @@ import (
 // are the oldest ones: they have the topic "few", and have died more than a year ago.
 const fewRows = 1000
 
-// ownKeyHash is schema.HashKey of a row's own ordering key, in SQL.
+// ownKeyHash is sqlvalue.HashKey of a row's own ordering key, in SQL.
 func (b backlog) ownKeyHash() string {
 	if b.dialect == schema.PostgreSQL {
 		return "substring(sha256(CONCAT('key-', i)::bytea) FOR 16)"

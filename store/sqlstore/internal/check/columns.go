@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/catalog/tables"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
+	"github.com/yekbar-go/yekbar/internal/storage/tablerepair"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/dberr"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
@@ -19,7 +20,7 @@ import (
 // missing. The tables' version doesn't show that. complete is false if
 // something is missing.
 func (c *Checker) Columns() (complete bool, err error) {
-	want, err := schema.ColumnsAt(c.sql.Kind, schema.Version)
+	want, err := tablerepair.ColumnsAt(c.sql.Kind, schema.Version)
 	if err != nil {
 		return false, err
 	}
@@ -76,7 +77,7 @@ func (c *Checker) missingTable(table string) error {
 			return c.failed("table "+name, err)
 		}
 	}
-	create, err := c.sql.Names.MakeTableAt(c.sql.Kind, table, schema.Version)
+	create, err := tablerepair.MakeTableAt(c.sql.Names, c.sql.Kind, table, schema.Version)
 	if err != nil {
 		return err
 	}
@@ -132,7 +133,7 @@ func (c *Checker) missingColumns(table string, want, have []string) error {
 		return nil
 	}
 	for _, column := range missing {
-		repair, err := c.sql.Names.MakeColumn(d, table, column)
+		repair, err := tablerepair.MakeColumn(c.sql.Names, d, table, column)
 		if err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
+	"github.com/yekbar-go/yekbar/internal/storage/tablerepair"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -38,7 +39,7 @@ func (c *Checker) sequences() error {
 			return c.failed("sequence "+i.sequence, err)
 		}
 		if behind {
-			c.problem(yekbar.ErrEnvironment, "%s", c.sql.Names.Repair(schema.PostgreSQL, i.table, true))
+			c.problem(yekbar.ErrEnvironment, "%s", tablerepair.Repair(c.sql.Names, schema.PostgreSQL, i.table, true))
 		}
 	}
 	return nil

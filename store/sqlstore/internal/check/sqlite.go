@@ -3,6 +3,7 @@ package check
 import (
 	"strings"
 
+	"github.com/yekbar-go/yekbar/internal/storage/tablerepair"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -50,7 +51,7 @@ func (c *Checker) tablesSQLite() error {
 // rebuildClaimsSQLite returns SQL that copies the claims into a new table, because SQLite can't
 // alter a key. It converts the values, because the old table may not be STRICT.
 func (c *Checker) rebuildClaimsSQLite() (string, error) {
-	create, err := c.sql.Names.MakeTable(schema.SQLite, schema.ProcessedMessages)
+	create, err := tablerepair.MakeTable(c.sql.Names, schema.SQLite, schema.ProcessedMessages)
 	const columns = "CAST(consumer_name AS TEXT), CAST(message_id AS TEXT), state, CAST(fingerprint AS BLOB)"
 	return strings.Join([]string{
 		"BEGIN IMMEDIATE",

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/run/wait"
+	"github.com/yekbar-go/yekbar/internal/storage/tablerepair"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -60,7 +61,7 @@ func (p Planner) Next(ctx context.Context, from int, statements []string, done m
 	if p.SQL.Kind != schema.PostgreSQL || from == 0 {
 		return nil, nil
 	}
-	existing, err := schema.ColumnsAt(schema.PostgreSQL, min(from, schema.Version))
+	existing, err := tablerepair.ColumnsAt(schema.PostgreSQL, min(from, schema.Version))
 	if err != nil {
 		return nil, err
 	}

@@ -160,5 +160,5 @@ func (d Dialect) TableIn(text string) string {
 	return name
 }
 
-// LinkColumns are the columns of schema.Link.Values.
+// LinkColumns are the columns of sqlvalue.Link.Values.
 const LinkColumns = "id_hash, cause_hash, kind, name, message_id, cause_consumer, cause_id"

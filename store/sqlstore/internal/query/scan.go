@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 )
 
 // Into returns a function that scans a row into dest.
@@ -52,7 +52,7 @@ func (t *Instant) parse(s string) error {
 	return nil
 }
 
-// Encoded scans text that schema.EncodeText wrote. NULL is "".
+// Encoded scans text that sqlvalue.EncodeText wrote. NULL is "".
 func Encoded(to *string) sql.Scanner { return encoded{to} }
 
 type encoded struct{ to *string }
@@ -62,7 +62,7 @@ func (e encoded) Scan(v any) error {
 	var text sql.NullString
 	err := text.Scan(v)
 	if err == nil {
-		*e.to, err = schema.DecodeText(text.String)
+		*e.to, err = sqlvalue.DecodeText(text.String)
 	}
 	return err
 }

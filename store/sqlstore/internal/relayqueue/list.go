@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -19,7 +20,7 @@ func (q Queue) Next(ctx context.Context, lanes []outboxtable.Lane, after int64, 
 
 // NextOf implements outboxtable.Queue.
 func (q Queue) NextOf(ctx context.Context, lane outboxtable.Lane, key string, after int64, limit int) (outboxtable.Page, error) {
-	return q.listPage(ctx, []outboxtable.Lane{lane}, after, limit, " AND o.key_hash = ?", schema.HashKey(key))
+	return q.listPage(ctx, []outboxtable.Lane{lane}, after, limit, " AND o.key_hash = ?", sqlvalue.HashKey(key))
 }
 
 // listPage lists waiting rows, without those of held keys. The number of examined rows
@@ -122,7 +123,7 @@ func scanListed(lanes []outboxtable.Lane, to *[]*outboxtable.Row, others ...any)
 // readable decodes a text. One that can't be decoded stays as it is stored, as in the
 // rows of Read, which reports it.
 func readable(stored string) string {
-	if decoded, err := schema.DecodeText(stored); err == nil {
+	if decoded, err := sqlvalue.DecodeText(stored); err == nil {
 		return decoded
 	}
 	return stored

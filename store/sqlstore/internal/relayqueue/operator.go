@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/records/heldcopy"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -53,7 +54,7 @@ func (q Queue) page(ctx context.Context, f outboxtable.Filter, n int, content bo
 		)
 		err := scanRow(&row, (*query.Integer)(&row.Size), &row.State, &errors, &due, &added, &sent, &row.Held)(rows)
 		if err == nil {
-			row.Errors, err = schema.DecodeErrors(errors)
+			row.Errors, err = sqlvalue.DecodeErrors(errors)
 		}
 		if row.State == "held" || row.State == "scheduled" {
 			row.State = outboxtable.Waiting
@@ -86,7 +87,7 @@ func (q Queue) Retry(ctx context.Context, position int64, version yekbar.Version
 			}
 		}
 		// A waiting row keeps its state. A relay may have listed it, and would go on without it.
-		return t.Exec("UPDATE "+t.sql.Table(schema.OutboxMessages)+" SET state = CASE WHEN state = 'waiting' THEN state ELSE "+state+" END, attempts = 0, errors = ?, due_at = "+t.sql.Now()+" WHERE position = ?", schema.EncodeErrors(nil), position)
+		return t.Exec("UPDATE "+t.sql.Table(schema.OutboxMessages)+" SET state = CASE WHEN state = 'waiting' THEN state ELSE "+state+" END, attempts = 0, errors = ?, due_at = "+t.sql.Now()+" WHERE position = ?", sqlvalue.EncodeErrors(nil), position)
 	})
 }
 

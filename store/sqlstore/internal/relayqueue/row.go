@@ -8,6 +8,8 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
+	"github.com/yekbar-go/yekbar/internal/storage/txsetting"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -35,7 +37,7 @@ func Insert(d query.Dialect, a outboxtable.Addition) (text func(n int) string, a
 	// The transaction may be the user's own, and a relay must not publish a row that a crash takes back.
 	firstState := state
 	if d.Kind == schema.PostgreSQL {
-		firstState = "CASE WHEN " + schema.DurableSQL + " THEN " + state + " END"
+		firstState = "CASE WHEN " + txsetting.DurableSQL + " THEN " + state + " END"
 	}
 
 	text = func(n int) string {
@@ -47,11 +49,11 @@ func Insert(d query.Dialect, a outboxtable.Addition) (text func(n int) string, a
 	}
 	return text, func(m *yekbar.Message) []any {
 		args := append(make([]any, 0, len(when)+len(addedColumns)), when...)
-		args = append(args, outboxtable.LaneOf(m), query.BytesOrNull(schema.HashKeyOrNil(m.OrderingKey)))
+		args = append(args, outboxtable.LaneOf(m), query.BytesOrNull(sqlvalue.HashKeyOrNil(m.OrderingKey)))
 		for _, v := range []string{m.Topic, m.OrderingKey, m.ID, m.Source, m.Type, m.Subject} {
-			args = append(args, schema.EncodeText(v))
+			args = append(args, sqlvalue.EncodeText(v))
 		}
-		return append(args, schema.EncodeTime(m.Time), schema.EncodeHeader(m.Header), query.BytesOrNull(m.Payload))
+		return append(args, sqlvalue.EncodeTime(m.Time), sqlvalue.EncodeHeader(m.Header), query.BytesOrNull(m.Payload))
 	}
 }
 
@@ -78,7 +80,7 @@ func scanRow(row *outboxtable.Row, more ...any) func(*sql.Rows) error {
 		if err := rows.Scan(dest...); err != nil {
 			return fmt.Errorf("position %d: %w", row.Position, err)
 		}
-		row.Unreadable = schema.DecodeMessage(m, event, header)
+		row.Unreadable = sqlvalue.DecodeMessage(m, event, header)
 		return nil
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/sql/sqlsize"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
@@ -55,7 +56,7 @@ func (q Queue) Settle(ctx context.Context, settled []outboxtable.Settled, keep b
 func sentPostgreSQL(d query.Dialect, sent []outboxtable.Settled, keep bool) (text string, args []any) {
 	positions, ids := make([]int64, len(sent)), make([]any, len(sent))
 	for i, row := range sent {
-		positions[i], ids[i] = row.Position, schema.EncodeText(row.Message.ID)
+		positions[i], ids[i] = row.Position, sqlvalue.EncodeText(row.Message.ID)
 	}
 	table, keys := d.Table(schema.OutboxMessages), d.Table(schema.OutboxKeys)
 	change := "DELETE FROM " + table + " m USING"
@@ -139,7 +140,7 @@ func (t queueTx) notSent(settled []outboxtable.Settled) (n int, err error) {
 	}
 	d, rows := t.sql, make([][]any, len(ours))
 	for i, s := range ours {
-		all, err := schema.DecodeErrors(errors[s.Position])
+		all, err := sqlvalue.DecodeErrors(errors[s.Position])
 		if err != nil { // another program wrote them; that must not hold up the other rows
 			all = []string{errors[s.Position]}
 		}
@@ -154,7 +155,7 @@ func (t queueTx) notSent(settled []outboxtable.Settled) (n int, err error) {
 		case holdsKey(s):
 			state, next = "held", nil
 		}
-		rows[i] = []any{state, schema.EncodeErrors(all), failed, next, s.Position}
+		rows[i] = []any{state, sqlvalue.EncodeErrors(all), failed, next, s.Position}
 	}
 	return len(ours), t.sql.ExecEach(t, "UPDATE "+t.sql.Table(schema.OutboxMessages)+" SET state = ?, errors = ?, attempts = attempts + ?, due_at = "+d.Later(), "WHERE position = ?", rows)
 }
@@ -170,7 +171,7 @@ func (t queueTx) lockNotSent(settled []outboxtable.Settled) (ours []outboxtable.
 		keys      []any
 	)
 	for _, s := range settled {
-		positions, lanes, keys = append(positions, s.Position), append(lanes, s.Lane), append(keys, schema.HashKey(s.Message.OrderingKey))
+		positions, lanes, keys = append(positions, s.Position), append(lanes, s.Lane), append(keys, sqlvalue.HashKey(s.Message.OrderingKey))
 	}
 	leased, err := t.lockLeases(lanes, true)
 	if err != nil || len(leased) == 0 {
@@ -204,7 +205,7 @@ func (t queueTx) lockNotSent(settled []outboxtable.Settled) (ours []outboxtable.
 func newestErrors(all []string) []string {
 	all, size := plain.CutAll(all), 0
 	for i, text := range slices.Backward(all) {
-		size += len(schema.EncodeErrors([]string{text}))
+		size += len(sqlvalue.EncodeErrors([]string{text}))
 		if size > sqlsize.MinPacket/2 {
 			return all[i+1:]
 		}
@@ -224,7 +225,7 @@ func (t queueTx) changeKeys(settled []outboxtable.Settled) error {
 			seen          = map[string]bool{}
 		)
 		for _, s := range settled {
-			key := schema.HashKeyOrNil(s.Message.OrderingKey)
+			key := sqlvalue.HashKeyOrNil(s.Message.OrderingKey)
 			switch {
 			case key == nil:
 			case seen[s.Message.OrderingKey]:

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -106,10 +107,10 @@ func (q Queue) StatsUpTo(ctx context.Context, limit int) (s outboxtable.Stats, e
 func (q Queue) listedRows(ctx context.Context, f outboxtable.Filter, n int) (text string, args []any, err error) {
 	d, table := q.sql, q.sql.Table(schema.OutboxMessages)+" m"
 	var w query.Where
-	w.Equal("m.topic", schema.EncodeText(f.Topic))
+	w.Equal("m.topic", sqlvalue.EncodeText(f.Topic))
 	if f.OrderingKey != "" {
-		w.Equal("m.ordering_key", schema.EncodeText(f.OrderingKey))
-		w.Conditions, w.Args = append(w.Conditions, "m.key_hash = ?"), append(w.Args, schema.HashKey(f.OrderingKey))
+		w.Equal("m.ordering_key", sqlvalue.EncodeText(f.OrderingKey))
+		w.Conditions, w.Args = append(w.Conditions, "m.key_hash = ?"), append(w.Args, sqlvalue.HashKey(f.OrderingKey))
 	}
 	heldRows := q.heldRows()
 	if d.Kind == schema.MariaDB && f.State != "" && f.OrderingKey == "" { // it would walk through the primary key

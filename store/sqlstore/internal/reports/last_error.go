@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-// lastOfErrors decodes the last error from the end of a text that schema.EncodeErrors
+// lastOfErrors decodes the last error from the end of a text that sqlvalue.EncodeErrors
 // wrote. It returns a list of one error, or of none. ok is false if tail doesn't have
 // the whole error, or has another form.
 func lastOfErrors(tail []byte) (last []string, ok bool) {

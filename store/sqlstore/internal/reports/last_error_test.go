@@ -8,7 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/store/schema"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 )
 
 // Any end of the column gives the last error, or says that it is too short.
@@ -22,7 +22,7 @@ func TestLastOfErrors(t *testing.T) {
 				all[i] += parts[r.IntN(len(parts))]
 			}
 		}
-		column, want := []byte(schema.EncodeErrors(all)), all[max(len(all)-1, 0):]
+		column, want := []byte(sqlvalue.EncodeErrors(all)), all[max(len(all)-1, 0):]
 		for i := range column {
 			if got, ok := lastOfErrors(column[i:]); ok && !slices.Equal(got, want) || !ok && i == 0 {
 				t.Fatalf("the end %s of %s gives %q, %v; want %q", column[i:], column, got, ok, want)
@@ -34,7 +34,7 @@ func TestLastOfErrors(t *testing.T) {
 func TestTheNextTailFitsTheErrorsOfAPage(t *testing.T) {
 	for n := range longestTail {
 		text := strings.Repeat(`a"`, n)
-		column := []byte(schema.EncodeErrors([]string{"earlier", text}))
+		column := []byte(sqlvalue.EncodeErrors([]string{"earlier", text}))
 		tail := tailFor([]*storage.Head{{}, {HeldMessage: yekbar.HeldMessage{Errors: []string{text}}}})
 		if tail < longestTail { // otherwise the whole column may be needed
 			column = column[max(0, len(column)-tail):]

@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/storage/settings"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -69,7 +70,7 @@ func (r Reporter) readRegistered(ctx context.Context, statusOf statusFunc) error
 		if s := settings.Parse(stored); s.OnlySQL() && c.Subscription == "" {
 			to.SeenAt = saved.Time // yekbar prune has moved the watermark, and it is no worker
 		}
-		all, err := schema.DecodeErrors(reasons)
+		all, err := sqlvalue.DecodeErrors(reasons)
 		if len(all) > 0 {
 			to.SelfPausedAt = selfPaused.Time
 			to.SelfPauseReason = all[len(all)-1]

@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/gather"
 	"github.com/yekbar-go/yekbar/internal/storage"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
@@ -69,7 +70,7 @@ func tailFor(hs []*storage.Head) int {
 			longest = h.Errors[0]
 		}
 	}
-	stored := len(schema.EncodeErrors([]string{longest}))
+	stored := len(sqlvalue.EncodeErrors([]string{longest}))
 	return min((stored/tailStep+1)*tailStep, longestTail)
 }
 
@@ -114,7 +115,7 @@ func (r Reporter) headPage(ctx context.Context, f storage.HeadFilter, n, tail in
 		one.At, one.Due, hs = at.Time, due.Time, append(hs, &one)
 		switch {
 		case !f.Brief:
-			one.Errors, err = schema.DecodeErrors(string(errors))
+			one.Errors, err = sqlvalue.DecodeErrors(string(errors))
 		case !f.NoErrors:
 			one.Errors, ok = lastOfErrors(errors)
 			if !ok {
@@ -139,7 +140,7 @@ func (r Reporter) headRows(f storage.HeadFilter, n int) (text string, args []any
 
 	from := held
 	if f.OrderingKey != "" {
-		w.Conditions, w.Args = append(w.Conditions, "h."+d.IsOrdered(), "h.key_hash = ?"), append(w.Args, schema.HashKey(f.OrderingKey))
+		w.Conditions, w.Args = append(w.Conditions, "h."+d.IsOrdered(), "h.key_hash = ?"), append(w.Args, sqlvalue.HashKey(f.OrderingKey))
 	}
 	if f.Called { // on SQLite, CROSS JOIN begins with the calls, which are few
 		from = r.sql.Table(schema.EffectCalls) + " e CROSS JOIN " + held
@@ -173,7 +174,7 @@ func (r Reporter) readLastErrors(ctx context.Context, heads map[int64]*storage.H
 			if ok {
 				return nil
 			}
-			all, err := schema.DecodeErrors(string(errors))
+			all, err := sqlvalue.DecodeErrors(string(errors))
 			h.Errors = all[max(len(all)-1, 0):]
 			return err
 		}, query.Clauses("SELECT position, errors", "FROM "+r.sql.Table(schema.HeldMessages), "WHERE position IN ("+query.Numbers(some)+")"))

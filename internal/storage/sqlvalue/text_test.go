@@ -1,4 +1,4 @@
-package schema
+package sqlvalue
 
 import (
 	"reflect"

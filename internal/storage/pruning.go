@@ -1,9 +1,8 @@
-package schema
+package storage
 
 import "time"
 
-// The rules of the watermark, up to which claims may be deleted. They are those
-// of storage.Backend.
+// The rules of the watermark, up to which claims may be deleted. All stores follow them.
 // Package internal/records/prune has all reasons why pruning is safe.
 const (
 	// publicationTime is how long a watermark is published before claims are

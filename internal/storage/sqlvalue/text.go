@@ -1,4 +1,4 @@
-package schema
+package sqlvalue
 
 import (
 	"bytes"
@@ -63,7 +63,7 @@ func EncodeHeader(h yekbar.Header) string {
 	for i, f := range h {
 		pairs[i] = [2]string{EncodeText(f.Name), EncodeText(string(f.Value))}
 	}
-	return encodeJSON(pairs)
+	return EncodeJSON(pairs)
 }
 
 // DecodeHeader undoes EncodeHeader. It returns nil if there are no headers.
@@ -144,7 +144,7 @@ func EncodeErrors(errs []string) string {
 	if errs == nil {
 		errs = []string{}
 	}
-	return encodeJSON(errs)
+	return EncodeJSON(errs)
 }
 
 // DecodeErrors undoes EncodeErrors. It returns nil if there are no errors.
@@ -159,9 +159,9 @@ func DecodeErrors(s string) ([]string, error) {
 	return errs, nil
 }
 
-// encodeJSON keeps <, > and & readable. It can't fail, because v consists of
-// strings and arrays.
-func encodeJSON(v any) string {
+// EncodeJSON keeps <, > and & readable. v must consist of strings, numbers and lists of them, so
+// that it can't fail.
+func EncodeJSON(v any) string {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)

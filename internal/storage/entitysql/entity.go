@@ -1,4 +1,4 @@
-package schema
+package entitysql
 
 import (
 	"encoding/hex"
@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
+	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 // RaiseVersionsSQL returns PostgreSQL's statement for storage.Session.RaiseVersions.
 // It takes RaiseVersionsArgs. Its columns are entity, version, is_time, and message_id.
-func (n Names) RaiseVersionsSQL() string {
+func RaiseVersionsSQL(n schema.Names) string {
 	const ifHigher = "CASE WHEN excluded.is_time = e.is_time AND excluded.version > e.version"
 	// lock_timeout limits each wait alone. So each entity gets only the time that is left.
 	const timeLeft = `GREATEST(1, $3::pg_catalog.text::pg_catalog.int8 -
@@ -23,7 +25,7 @@ func (n Names) RaiseVersionsSQL() string {
     WHEN cfg.again OR j.ord > 16 THEN j.v->>0
     WHEN pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtextextended(cfg.prefix || (j.v->>0), 0)) IS NULL THEN NULL
     ELSE j.v->>0 END`
-	table := n.Table(PostgreSQL, EntityVersions)
+	table := n.Table(schema.PostgreSQL, schema.EntityVersions)
 	// The INSERT sets lock_timeout before the first lock. The outermost SELECT puts it back after
 	// the last one, because ORDER BY needs all rows. A WHERE in place of the CASEs would
 	// not return a row that stays as it is.
@@ -50,13 +52,13 @@ SELECT q.entity, q.version, q.is_time,
 FROM (SELECT raised.*, cfg.old FROM raised, cfg ORDER BY raised.entity) q`
 }
 
-// RaiseVersionsArgs returns the arguments of Names.RaiseVersionsSQL.
+// RaiseVersionsArgs returns the arguments of RaiseVersionsSQL.
 func RaiseVersionsArgs(consumer string, es []yekbar.StoredEntity, wait time.Duration) []any {
 	rows := make([][4]any, len(es))
 	for i, e := range es {
 		rows[i] = [4]any{e.Name, e.Version, e.IsTime, e.MessageID}
 	}
-	return []any{consumer, encodeJSON(rows), strconv.FormatInt(max(1, wait.Milliseconds()), 10)}
+	return []any{consumer, sqlvalue.EncodeJSON(rows), strconv.FormatInt(max(1, wait.Milliseconds()), 10)}
 }
 
 // ResetDetail returns the Detail of the audit log's entry for storage.Backend.ResetEntity.
@@ -65,5 +67,5 @@ func ResetDetail(from yekbar.Entity, to *yekbar.Entity) []byte {
 	if to != nil {
 		detail["to"] = to.VersionText()
 	}
-	return []byte(encodeJSON(detail))
+	return []byte(sqlvalue.EncodeJSON(detail))
 }

@@ -1,4 +1,4 @@
-package schema
+package tablerepair
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/tables"
+	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 // The columns of a table, and the SQL that repairs one, come from the texts of the
@@ -27,18 +28,18 @@ var (
 var ErrNoInstallation = fmt.Errorf("%w: table installation is empty: run yekbar migrate, which puts its row back or says how to", yekbar.ErrSchema)
 
 // Columns returns the columns of each table after this release's migrations. The
-// map's keys are the constants for tables, such as ProcessedMessages.
-func Columns(d Dialect) (map[string][]string, error) { return ColumnsAt(d, Version) }
+// map's keys are the constants for tables, such as schema.ProcessedMessages.
+func Columns(d schema.Dialect) (map[string][]string, error) { return ColumnsAt(d, schema.Version) }
 
 // ColumnsAt is Columns for the tables of one version.
-func ColumnsAt(d Dialect, version int) (map[string][]string, error) {
-	ss, err := Names{}.withoutComments(d, version)
+func ColumnsAt(d schema.Dialect, version int) (map[string][]string, error) {
+	ss, err := withoutComments(schema.Names{}, d, version)
 	if err != nil {
 		return nil, err
 	}
 	columns := map[string][]string{}
 	for _, table := range tables.All() {
-		for _, column := range declarations(Names{}.aboutTable(d, table.Name, ss)) {
+		for _, column := range declarations(aboutTable(schema.Names{}, d, table.Name, ss)) {
 			columns[table.Name] = append(columns[table.Name], column.name)
 		}
 	}
@@ -48,36 +49,36 @@ func ColumnsAt(d Dialect, version int) (map[string][]string, error) {
 // Repair says how to repair one of Yekbar's own tables after it refused a row.
 // table is "" if the error didn't name it. duplicate tells that a unique key was
 // violated.
-func (n Names) Repair(d Dialect, table string, duplicate bool) string {
+func Repair(n schema.Names, d schema.Dialect, table string, duplicate bool) string {
 	what := "one of Yekbar's own tables is not as Yekbar made it"
 	if table != "" {
 		what = "Yekbar's own table " + n.Table(d, table) + " is not as Yekbar made it"
 	}
-	if column := tables.Of(table).Sequence; d == PostgreSQL && duplicate && column != "" {
+	if column := tables.Of(table).Sequence; d == schema.PostgreSQL && duplicate && column != "" {
 		name := n.Table(d, table)
-		return fmt.Sprintf("%s: its sequence is behind its rows, as after a restore by logical replication: SELECT setval(pg_get_serial_sequence(%s, '%s'), (SELECT max(%s) FROM %s))",
-			what, literal(name), column, column, name)
+		return fmt.Sprintf("%s: its sequence is behind its rows, as after a restore by logical replication: SELECT setval(pg_get_serial_sequence('%s', '%s'), (SELECT max(%s) FROM %s))",
+			what, strings.ReplaceAll(name, "'", "''"), column, column, name)
 	}
 	return what + ": remove constraints, indexes and triggers that are not Yekbar's; yekbar doctor names missing rights and columns"
 }
 
 // MakeTable returns SQL that creates a table, its indexes and its initial rows.
 // The SQL is one line.
-func (n Names) MakeTable(d Dialect, table string) (string, error) {
-	return n.MakeTableAt(d, table, Version)
+func MakeTable(n schema.Names, d schema.Dialect, table string) (string, error) {
+	return MakeTableAt(n, d, table, schema.Version)
 }
 
 // MakeTableAt is MakeTable for the tables of one version.
-func (n Names) MakeTableAt(d Dialect, table string, version int) (string, error) {
-	ss, err := n.statementsFor(d, table, version)
+func MakeTableAt(n schema.Names, d schema.Dialect, table string, version int) (string, error) {
+	ss, err := statementsFor(n, d, table, version)
 	return strings.Join(strings.Fields(strings.Join(ss, "; ")), " "), err
 }
 
 // MakeColumn returns SQL that adds a column to a table that has rows. It
 // returns "" where one statement can't do that: the column needs a value in
 // each row, or a key, an index or a check uses it.
-func (n Names) MakeColumn(d Dialect, table, column string) (string, error) {
-	ss, err := n.statementsFor(d, table, Version)
+func MakeColumn(n schema.Names, d schema.Dialect, table, column string) (string, error) {
+	ss, err := statementsFor(n, d, table, schema.Version)
 	if err != nil {
 		return "", err
 	}
@@ -90,7 +91,7 @@ func (n Names) MakeColumn(d Dialect, table, column string) (string, error) {
 	for _, c := range declarations(ss) {
 		needed := (strings.Contains(c.text, "NOT NULL") && !strings.Contains(c.text, "DEFAULT")) || strings.Contains(c.text, "PRIMARY KEY")
 		// SQLite can't add a column whose default is an expression.
-		computed := d == SQLite && strings.Contains(c.text, "DEFAULT (")
+		computed := d == schema.SQLite && strings.Contains(c.text, "DEFAULT (")
 		if c.name == column && uses == 1 && !needed && !computed {
 			return "ALTER TABLE " + n.Table(d, table) + " ADD COLUMN " + strings.Join(strings.Fields(c.text), " "), nil
 		}
@@ -120,14 +121,14 @@ func declarations(ss []string) (all []declaration) {
 // statementsFor returns the statements about one table in the migrations up to a
 // version, without comments. The first one creates the table. There are none if the
 // dialect or the version lacks the table.
-func (n Names) statementsFor(d Dialect, table string, version int) ([]string, error) {
-	ss, err := n.withoutComments(d, version)
-	return n.aboutTable(d, table, ss), err
+func statementsFor(n schema.Names, d schema.Dialect, table string, version int) ([]string, error) {
+	ss, err := withoutComments(n, d, version)
+	return aboutTable(n, d, table, ss), err
 }
 
 // withoutComments returns the statements of the migrations up to a version.
-func (n Names) withoutComments(d Dialect, version int) ([]string, error) {
-	ss, err := Statements(d, n, 0, version)
+func withoutComments(n schema.Names, d schema.Dialect, version int) ([]string, error) {
+	ss, err := schema.Statements(d, n, 0, version)
 	for i, s := range ss {
 		ss[i] = comment.ReplaceAllString(s, "")
 	}
@@ -135,8 +136,8 @@ func (n Names) withoutComments(d Dialect, version int) ([]string, error) {
 }
 
 // aboutTable returns those of the statements that make or change a table.
-func (n Names) aboutTable(d Dialect, table string, ss []string) (found []string) {
-	name, bare := n.Table(d, table), Quote(d, n.Bare(d, table))
+func aboutTable(n schema.Names, d schema.Dialect, table string, ss []string) (found []string) {
+	name, bare := n.Table(d, table), schema.Quote(d, n.Bare(d, table))
 	for _, s := range ss {
 		index := strings.HasPrefix(s, "CREATE INDEX ") && (strings.Contains(s, " ON "+name+" (") || strings.Contains(s, " ON "+bare+" ("))
 		if index || strings.HasPrefix(s, "CREATE TABLE "+name+" (") || strings.HasPrefix(s, "ALTER TABLE "+name) || strings.HasPrefix(s, "INSERT INTO "+name+" (") {

@@ -1,4 +1,4 @@
-package schema
+package txsetting
 
 // DurableSQL is a condition for PostgreSQL that is always true. As its effect, the COMMIT of its
 // transaction waits for the disk, even if the session has synchronous_commit = off. Other values

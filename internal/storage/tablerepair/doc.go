@@ -1,0 +1,2 @@
+// Package tablerepair knows the columns of Yekbar's tables, and the SQL that repairs a table.
+package tablerepair
