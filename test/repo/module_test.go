@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -43,6 +44,20 @@ func TestTheModuleImportsOnlyTheStandardLibraryAndItself(t *testing.T) {
 			if foreign(other, nested) {
 				t.Errorf("%s imports %s; code that needs it belongs in a module of its own", file, other)
 			}
+		}
+	}
+}
+
+// A module without the constant would compile with the root module of a later release.
+func TestEveryPublicModuleNamesItsRelease(t *testing.T) {
+	t.Chdir(top)
+	imports, nested := readImports(t)
+	private := below(`bench|examples|test`)
+	for module := range nested {
+		folder := strings.TrimPrefix(module, rootModule+"/")
+		file := folder + "/same_release.go"
+		if !private.MatchString(folder) && !slices.Contains(imports[file], rootModule+"/internal/run/samerelease") {
+			t.Errorf("%s is missing; copy it from store/pgxstore", file)
 		}
 	}
 }

@@ -15,31 +15,15 @@ import (
 // A leak is an exported name whose signature has a type of an internal package. Users can't
 // write that signature, for example to wrap a store.
 type leak struct {
-	name     string // such as store/sqlstore.Store.ReadSettings
-	internal string // such as settings.Settings
+	name     string // such as store/sqlstore.Store.Replay
+	internal string // such as storage.Lease
 }
 
-// releasedLeaks are the signatures with an internal type that the release has. Add none.
-var releasedLeaks = []leak{
-	{"store/memtest.Store.ChangeSettings", "settings.ChangeFunc"},
-	{"store/memtest.Store.Eraser", "erasure.Eraser"},
-	{"store/memtest.Store.ReadSettings", "settings.Settings"},
-	{"store/memtest.Store.RenewLease", "storage.Lease"},
-	{"store/memtest.Store.Trail", "trail.Reader"},
-	{"store/sqlstore.Store.ChangeSettings", "settings.ChangeFunc"},
-	{"store/sqlstore.Store.Eraser", "erasure.Eraser"},
-	{"store/sqlstore.Store.ReadSettings", "settings.Settings"},
-	{"store/sqlstore.Store.RenewLease", "storage.Lease"},
-	{"store/sqlstore.Store.Trail", "trail.Reader"},
-}
-
-// refuseNewLeaks returns an error that names the leaks which the release didn't have.
-func refuseNewLeaks(leaks []leak) error {
+// refuseLeaks returns an error that names the leaks, or nil if there are none.
+func refuseLeaks(leaks []leak) error {
 	var lines string
 	for _, l := range leaks {
-		if !slices.Contains(releasedLeaks, l) {
-			lines += l.name + " has " + l.internal + "\n"
-		}
+		lines += l.name + " has " + l.internal + "\n"
 	}
 	if lines == "" {
 		return nil

@@ -78,14 +78,13 @@ func TestInternalTypesAreFound(t *testing.T) {
 	}
 }
 
-func TestOnlyReleasedLeaksAreAccepted(t *testing.T) {
-	released := leak{"store/sqlstore.Store.ReadSettings", "settings.Settings"}
-	if err := refuseNewLeaks([]leak{released}); err != nil {
-		t.Errorf("a released signature was refused: %v", err)
+func TestALeakIsRefused(t *testing.T) {
+	if err := refuseLeaks(nil); err != nil {
+		t.Errorf("no leak was refused: %v", err)
 	}
 
 	added := leak{"store/sqlstore.Store.WriteSettings", "settings.Settings"}
-	if err := refuseNewLeaks([]leak{released, added}); err == nil || !strings.Contains(err.Error(), added.name) {
-		t.Errorf("a new signature returned error %v, want one that names it", err)
+	if err := refuseLeaks([]leak{added}); err == nil || !strings.Contains(err.Error(), added.name) {
+		t.Errorf("a leak returned error %v, want one that names it", err)
 	}
 }

@@ -50,7 +50,7 @@ func run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := refuseNewLeaks(leaks); err != nil {
+	if err := refuseLeaks(leaks); err != nil {
 		return err
 	}
 

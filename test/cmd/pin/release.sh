@@ -41,6 +41,13 @@ tag() {
 	for name in $(tags "$@"); do git tag --force --annotate -m "Release $version" "$name" >/dev/null; done
 }
 
+# Modules of earlier releases must not compile with this one: see internal/run/samerelease.
+constant=UpgradeAllYekbarModulesTogether
+count=$(sed -n "s/^const $constant\([0-9]*\) .*/\1/p" internal/run/samerelease/samerelease.go)
+for file in $(git grep -l "$constant$count" -- '*.go'); do
+	sed "s/$constant$count/$constant$((count + 1))/" "$origin/$file" >"$file"
+done
+
 sed "s/^## Unreleased\$/## $version ($(date -u +%F))/" "$origin/CHANGELOG.md" >CHANGELOG.md
 git commit --quiet --all -m "Release $version" -m "All modules require one another at this version."
 tag .

@@ -74,6 +74,11 @@ func TestRelease(t *testing.T) {
 		t.Errorf("the release has the tags and changes %q, want %q", got, want)
 	}
 
+	// A module from before the release doesn't compile with the released root module.
+	u.run("yekbar", "git checkout --quiet HEAD^ -- protoyekbar/same_release.go")
+	u.wantRefusal("go build ./protoyekbar", "undefined: samerelease.UpgradeAllYekbarModulesTogether")
+	u.run("yekbar", "git reset --quiet --hard")
+
 	u.writeConsumer()
 	script := commands(t, "docs/start/install.md", "## From a git URL")
 	u.wantLibraries(script, version)

@@ -1,0 +1,6 @@
+package otelyekbar
+
+import "github.com/yekbar-go/yekbar/internal/run/samerelease"
+
+// This line compiles only with the root module of the same release.
+const _ = samerelease.UpgradeAllYekbarModulesTogether1
