@@ -95,22 +95,39 @@ func children(text []byte) iter.Seq2[int, int] {
 	}
 }
 
+// stringEnd returns where the string ends that begins at an offset.
+func stringEnd(text []byte, at int) int {
+	for at++; text[at] != '"'; at++ {
+		if text[at] == '\\' {
+			at++
+		}
+	}
+	return at + 1
+}
+
 // valueEnd returns where the next value ends.
 func valueEnd(text []byte, at int) int {
-	for depth := 0; ; {
-		var start int
-		start, at = token(text, at)
-		switch text[start] {
+	start, end := token(text, at)
+	if text[start] != '{' && text[start] != '[' {
+		return end
+	}
+
+	// Inside, only brackets and strings matter.
+	for depth := 1; depth > 0; {
+		switch text[end] {
+		case '"':
+			end = stringEnd(text, end)
+			continue
 		case '{', '[':
 			depth++
 		case '}', ']':
 			depth--
 		}
-		if depth == 0 {
-			return at
-		}
+		end++
 	}
+	return end
 }
+
 
 // token returns where the next bracket, string, number or word begins and ends. It skips
 // commas and colons like spaces. After the last token, start is len(text).
@@ -125,12 +142,7 @@ func token(text []byte, at int) (start, end int) {
 	switch text[at] {
 	case '{', '}', '[', ']':
 	case '"':
-		for ; text[end] != '"'; end++ {
-			if text[end] == '\\' {
-				end++
-			}
-		}
-		end++
+		end = stringEnd(text, at)
 	default:
 		for end < len(text) && !isBetween(text[end]) && text[end] != '}' && text[end] != ']' {
 			end++
