@@ -3,7 +3,8 @@ package yekbar
 import "slices"
 
 // Storable returns a copy of m as it is stored if it is parked or dead. The copy lacks the headers that
-// m.Credentials names, as the message that a handler gets does.
+// m.Credentials names, as the message that a handler gets does. If Config.Type or OrderingKey has
+// replaced a value of the transport, the copy has that value in a header of Yekbar's own.
 //
 // A header stays if Config.ID, Scope, Type, OrderingKey or Ignore would give another result without
 // it. These functions read a parked message again, which must not turn it into another message.

@@ -46,7 +46,7 @@ type LossWatch struct {
 	Positions map[string]string
 	// Change replaces the stored bookmark in one transaction, for sources whose processes each
 	// keep a part of it. Such a source has no method LossBookmark. now is the database's time,
-	// and change may be called more than once. Change is nil if the store keeps no bookmarks.
+	// and change may be called more than once. A worker always sets it.
 	Change func(ctx context.Context, change func(bookmark string, now time.Time) string) error
 	// Registered is the Capabilities.Subscription under which the database knows the consumer.
 	// With MQTT, it may have another client ID or group than the source.

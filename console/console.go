@@ -66,8 +66,7 @@ import (
 //   - Kept: a message whose content the database has: a parked or dead one, or one of the outbox.
 //   - Unclear: a held message that may have taken effect.
 
-// New returns the console of a store. It doesn't connect. The store must be a
-// [github.com/yekbar-go/storage.Backend], as all of Yekbar's own are.
+// New returns the console of a store. It doesn't connect.
 //
 // Mount the handler under any path that ends with a slash. It looks only at the last
 // segment of a path, and all its links are relative.

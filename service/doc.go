@@ -6,6 +6,10 @@
 //	app.Consume("inventory", from, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
 //	return app.Run(ctx)
 //
+// Each adapter's OpenSource describes its URL, such as
+// "nats://localhost:4222/ORDERS/inventory?ensure=true". The package
+// [github.com/yekbar-go/yekbar/worker] has the defaults for attempts, concurrency and shutdown.
+//
 // Use [Service.Worker] instead for a consumer that you have made yourself, for example with a
 // batch handler. With [OpenSource], the service starts even while its broker is down. Use
 // [Service.Source] instead if that should be an error.

@@ -63,9 +63,8 @@
 // have waited for 30 seconds in all, they spend at most a tenth of their time waiting.
 //
 // The broker can still drop a message that is too large for the database, or whose
-// remaining deliveries all end before it is stored. With [Strict], or a store that
-// can't hold messages, nothing is parked. Run logs this at its start, with the
-// risks that the source finds (broker.Examined).
+// remaining deliveries all end before it is stored. With [Strict], nothing is parked.
+// Run logs this at its start, with the risks that the source finds (broker.Examined).
 //
 // # Senders that give up
 //

@@ -109,7 +109,6 @@ func (p *poller) expect(delay time.Duration) {
 // add notes that the worker has a parked message. It returns false if another job already has
 // the message. That job then gets the new lease.
 func (p *poller) add(j *job) (ok bool) {
-	// The version is computed from the content, because a user's store may leave Version empty.
 	j.takenAs = j.id() + string(storage.ContentVersion(j.parked))
 
 	p.mu.Lock()

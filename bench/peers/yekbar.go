@@ -153,8 +153,8 @@ func runYekbar(ctx context.Context, w *work, consumer *yekbar.Consumer[pgx.Tx], 
 
 // A told is a consumer that reports committed orders to the benchmark.
 type told struct {
-	*yekbar.Consumer[pgx.Tx] // with the methods that a worker looks for besides those of a Processor
-	w                        *work
+	*yekbar.Consumer[pgx.Tx]
+	w *work
 }
 
 func (t told) Process(ctx context.Context, m *yekbar.Message) (yekbar.Result, error) {

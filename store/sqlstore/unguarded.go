@@ -95,7 +95,7 @@ func (t *transaction) xidStatus() (status string) {
 // itself, and only a part of its change may be there. Such a claim must not
 // pass for a duplicate.
 //
-// Store.unresolved has the transaction's ID by consumer and message ID. The
+// backend.unresolved has the transaction's ID by consumer and message ID. The
 // message's next attempt asks the database how that transaction ended. If it
 // was committed, the entry stays until the message is dead.
 func (t *transaction) rememberUnresolved() {

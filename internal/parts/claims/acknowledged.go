@@ -118,7 +118,7 @@ func (r Reader) ListNewer(ctx context.Context, source broker.Positioner, saved m
 // HasAcknowledged reports whether the database has the claim of an acknowledged message.
 func (r Reader) HasAcknowledged(ctx context.Context, m KeyedMessage) (bool, error) {
 	claim, known, err := r.Find(ctx, m.ID)
-	if err != nil || r.finder == nil {
+	if err != nil {
 		return known, err
 	}
 

@@ -73,7 +73,6 @@ func (s Setup) text() string {
 // reviews are the state of Writer.review.
 type reviews struct {
 	compare func(own, other Peer) []yekbar.Warning // may be nil
-	store   storage.Backend
 
 	at    time.Time
 	pause time.Duration
@@ -98,10 +97,8 @@ func (w *Writer) review(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	if r.store != nil {
-		if risks, err := r.store.Risks(ctx); err == nil {
-			r.ofStore.Keep(w.log, risks)
-		}
+	if risks, err := w.store.Risks(ctx); err == nil {
+		r.ofStore.Keep(w.log, risks)
 	}
 	if rows, err := w.store.LastMinutes(ctx, Narrow, w.totals.there.Add(-2*Every).Truncate(Narrow)); err == nil {
 		var found []yekbar.Warning

@@ -17,7 +17,7 @@ type Config struct {
 	TakesOver   bool   // worker.Config.TakesOver is set
 	Concurrency int    // how many transactions the worker may commit at once
 
-	Store      storage.Backend // the optional interfaces of the store
+	Store      storage.Backend
 	Claims     claims.Reader
 	Window     *claims.Window
 	Remembered *deploy.Remembered // deploy.Checks.CheckSettings fills it before the first check

@@ -4,7 +4,8 @@ import "sync/atomic"
 
 // A message is read in two steps. "Describing" finds its type and its ordering key, and "identifying"
 // its claim. Both may parse the payload, and the claim costs a hash. A worker needs the results long
-// before it calls Process. So they stay in the message, and each step is done once.
+// before it calls Process. So they stay in the message, and each step is done once for a delivery.
+// A parked message is read anew each time, because a person or a new release may have changed it.
 
 // Describe returns a copy of m with the values that Config.Type and Config.OrderingKey read. Process
 // does this by itself, and also reports a field that can't be read. A worker needs it earlier, to keep
@@ -26,6 +27,8 @@ func (c *Consumer[Tx]) Describe(m *Message) *Message {
 func (c *Consumer[Tx]) DescribeHeld(h *HeldMessage) *Message {
 	described := c.config.describe(h.storedMessage()).message
 	stored := described.storedForm()
+
+	// The headers are for the database. The notes let the worker describe or store the result again.
 	stored.notes.sent = described.notes.sent
 	return stored
 }
