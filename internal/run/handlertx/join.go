@@ -145,6 +145,7 @@ func (a *Attempt) StatementScope(ctx context.Context) *Scope {
 	return &Scope{Context: ctx, refusal: errNoTxYet, watched: a}
 }
 
+// Value implements context.Context.
 func (s *Scope) Value(key any) any {
 	if _, ok := key.(scopeKey); ok {
 		return s

@@ -106,10 +106,9 @@ func renames[Tx any](e *env[Tx]) {
 	}
 	e.applyWithResult("m-result", "result")
 	e.mustRegister(suite, "nats A/x")
-	held, claims := 0, many+1
 	e.park("parked", 0)
 	e.bury("dead")
-	held, claims = 2, claims+2
+	const held, claims = 2, many + 3
 	e.fail("failing", "one")
 	e.done("SavePositions", func() error { return e.backend.SavePositions(e.ctx, suite, map[string]string{"a": "1", "b": "2"}) })
 	e.done("SavePositions", func() error { return e.backend.SavePositions(e.ctx, "new", map[string]string{"b": "3"}) })

@@ -112,10 +112,9 @@ func prunes[Tx any](e *env[Tx]) {
 	for i := range old {
 		e.applyWithResult(fmt.Sprintf("m-%d", i), "result")
 	}
-	rest := 0
 	e.park("parked", 0)
 	e.bury("dead")
-	rest = 2
+	const rest = 2
 	e.done("Attempt for another consumer", func() error {
 		c := claim("m-0")
 		c.Consumer = "other"

@@ -128,7 +128,6 @@ func valueEnd(text []byte, at int) int {
 	return end
 }
 
-
 // token returns where the next bracket, string, number or word begins and ends. It skips
 // commas and colons like spaces. After the last token, start is len(text).
 func token(text []byte, at int) (start, end int) {
