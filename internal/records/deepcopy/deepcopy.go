@@ -9,17 +9,27 @@ import (
 )
 
 // Message returns a copy of m. Changing either of them doesn't change the other. A nil slice
-// stays nil, and an empty slice stays empty.
+// stays nil, and an empty slice stays empty. Like a database or a broker, it keeps only the
+// exported fields.
 func Message(m yekbar.Message) yekbar.Message {
-	m.Payload = slices.Clone(m.Payload)
-	m.Unstable = slices.Clone(m.Unstable)
-	m.Credentials = slices.Clone(m.Credentials)
-
-	m.Header = slices.Clone(m.Header)
-	for i, field := range m.Header {
-		m.Header[i].Value = slices.Clone(field.Value)
+	header := slices.Clone(m.Header)
+	for i, field := range header {
+		header[i].Value = slices.Clone(field.Value)
 	}
-	return m
+
+	return yekbar.Message{
+		ID:          m.ID,
+		Source:      m.Source,
+		Type:        m.Type,
+		Subject:     m.Subject,
+		Time:        m.Time,
+		Topic:       m.Topic,
+		OrderingKey: m.OrderingKey,
+		Header:      header,
+		Payload:     slices.Clone(m.Payload),
+		Unstable:    slices.Clone(m.Unstable),
+		Credentials: slices.Clone(m.Credentials),
+	}
 }
 
 // SharePayload saves memory if raw contains the payload of m: the payload becomes that part of raw.

@@ -25,7 +25,9 @@ func fill(t *testing.T, v reflect.Value, mark byte) {
 		v.SetUint(uint64(mark))
 	case reflect.Struct:
 		for i := range v.NumField() {
-			fill(t, v.Field(i), mark)
+			if v.Type().Field(i).IsExported() {
+				fill(t, v.Field(i), mark)
+			}
 		}
 	case reflect.Slice:
 		if v.IsNil() {

@@ -114,7 +114,7 @@ func prunes[Tx any](e *env[Tx]) {
 	}
 	e.park("parked", 0)
 	e.bury("dead")
-	const rest = 2
+	rest := 2
 	e.done("Attempt for another consumer", func() error {
 		c := claim("m-0")
 		c.Consumer = "other"
