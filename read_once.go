@@ -64,7 +64,7 @@ func (m *Message) hasFieldsOf(other *Message) bool {
 	sameEvent := m.ID == other.ID && m.Source == other.Source && m.Subject == other.Subject && m.Time.Equal(other.Time)
 	sameAddress := m.Type == other.Type && m.Topic == other.Topic && m.OrderingKey == other.OrderingKey
 	sameContent := sameSlice(m.Header, other.Header) && sameSlice(m.Payload, other.Payload)
-	sameAdvice := sameSlice(m.Unstable, other.Unstable) && sameSlice(m.Credentials, other.Credentials)
+	sameAdvice := m.Resend == other.Resend && sameSlice(m.Unstable, other.Unstable) && sameSlice(m.Credentials, other.Credentials)
 	return sameEvent && sameAddress && sameContent && sameAdvice
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"reflect"
 	"testing"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/memtest"
@@ -45,6 +46,41 @@ func TestAChangedMessageIsReadAgain(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// Config.ID may read any field. Reflection also finds future ones.
+func TestAChangeOfEachFieldIsNoticed(t *testing.T) {
+	readings := 0
+	c := must.Get(yekbar.NewConsumer("inventory", memtest.New(), idleHandler, yekbar.Config{
+		ID: func(*yekbar.Message) (source, id string, err error) {
+			readings++
+			return "", "1", nil
+		},
+	}))
+
+	for field := range reflect.TypeFor[yekbar.Message]().Fields() {
+		if !field.IsExported() {
+			continue
+		}
+
+		m := c.Describe(&yekbar.Message{})
+		must.Get(c.Identify(m))
+
+		switch value := reflect.ValueOf(m).Elem().FieldByIndex(field.Index); value.Kind() {
+		case reflect.String:
+			value.SetString("changed")
+		case reflect.Slice:
+			value.Set(reflect.MakeSlice(value.Type(), 1, 1))
+		default:
+			value.Set(reflect.ValueOf(time.Unix(1, 0)))
+		}
+
+		readings = 0
+		must.Get(c.Identify(m))
+		if readings == 0 {
+			t.Errorf("a change of Message.%s is not noticed; compare it in hasFieldsOf", field.Name)
+		}
 	}
 }
 

@@ -25,6 +25,7 @@ func Message(m yekbar.Message) yekbar.Message {
 		Time:        m.Time,
 		Topic:       m.Topic,
 		OrderingKey: m.OrderingKey,
+		Resend:      m.Resend,
 		Header:      header,
 		Payload:     slices.Clone(m.Payload),
 		Unstable:    slices.Clone(m.Unstable),
