@@ -142,8 +142,7 @@ func (p *Pruner) Behind() time.Duration { return time.Duration(p.behind.Load()) 
 // large table needs one even if few of its claims have expired.
 func (p *Pruner) Problem() error {
 	// A pass deletes the claims of a whole rest. It keeps up if it ends before the next one is due.
-	allowed := overwhelmedAfter
-	allowed = max(allowed, restFor(p.Retention))
+	allowed := max(overwhelmedAfter, restFor(p.Retention))
 
 	backlog := time.Duration(p.backlog.Load())
 	if backlog < allowed {

@@ -33,6 +33,8 @@ type guesser struct {
 	next yekbar.Claim
 }
 
+func (g guesser) Consumer() string { return g.next.Consumer }
+
 func (g guesser) NextClaim(yekbar.Claim) (yekbar.Claim, bool) { return g.next, true }
 
 func withNext(ctx context.Context) context.Context {

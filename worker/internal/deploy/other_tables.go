@@ -15,10 +15,11 @@ import (
 // findInOtherTables returns a refusal if other tables of the database have claims of this consumer
 // from the same subscription.
 func (c *Checks) findInOtherTables(ctx context.Context) (refusal, err error) {
-	if storage.SQLOf(c.Store) == nil {
+	store := storage.SQLOf(c.Store)
+	if store == nil {
 		return nil, nil
 	}
-	db, dialect, names := storage.SQLOf(c.Store).Database()
+	db, dialect, names := store.Database()
 
 	found, err := othertables.Find(ctx, db, dialect, names, c.Claims.Names)
 	if err != nil {
