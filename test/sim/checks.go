@@ -142,7 +142,10 @@ func (p *process) checkHeld(it *item, h *yekbar.HeldMessage) {
 	}
 	p.checkErrors(it, h.Errors)
 	p.evidence[bare(h.MessageID)] = p.about(it.id) // it may be stored under its place
-	if it.corrected && string(h.Message.Payload) == it.name && h.Reason != yekbar.ReasonConflict && it.done == 0 {
+
+	// A stand-in is the copy of a delivery, so it has the old payload. checkApplied sees if it takes effect.
+	replacesCorrection := it.corrected && string(h.Message.Payload) == it.name && !isStandIn(h)
+	if replacesCorrection && h.Reason != yekbar.ReasonConflict && it.done == 0 {
 		p.violate("correction", "%s was stored with the payload that a person had replaced", it.name)
 	}
 	if it.held = true; h.State == yekbar.StateParked {
