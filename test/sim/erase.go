@@ -16,7 +16,11 @@ import (
 // world.expire removes messages, and tells the checks.
 const longerThanARun = 10 * 365 * 24 * time.Hour
 
-func (s store) Eraser() erasure.Eraser { return eraser{s.Database.Eraser(), s.p, s.Database} }
+// Eraser takes the lock, as Trail does.
+func (s store) Eraser() (e erasure.Eraser) {
+	s.p.locked(func() { e = eraser{s.Database.Eraser(), s.p, s.Database} })
+	return e
+}
 
 // An eraser is the database's Eraser as one process reaches it.
 type eraser struct {

@@ -11,7 +11,11 @@ import (
 	"github.com/yekbar-go/yekbar/internal/storage/trail"
 )
 
-func (s store) Trail() trail.Reader { return trailReader{s.Database.Trail(), s.p, s.Database} }
+// Trail takes the lock, because a restore replaces the tables under a survivor.
+func (s store) Trail() (reader trail.Reader) {
+	s.p.locked(func() { reader = trailReader{s.Database.Trail(), s.p, s.Database} })
+	return reader
+}
 
 // A trailReader has the links and the claims as one process reaches them.
 type trailReader struct {
