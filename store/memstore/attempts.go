@@ -36,7 +36,7 @@ func (s *backend) AddFailure(ctx context.Context, consumer, messageID, failure s
 	})
 }
 
-// CountFailures is for Yekbar's workers. It returns how many failures AddFailure has recorded.
+// CountFailures implements storage.Backend. It returns how many failures AddFailure has recorded.
 func (s *backend) CountFailures(ctx context.Context, consumer, messageID string) (int, error) {
 	a, err := s.changeAttempts(ctx, claimKey{consumer, messageID}, func(c *attemptCount, _ time.Time) storage.Attempts {
 		return c.attempts()

@@ -10,7 +10,7 @@ func (s *backend) Dump() *Store {
 	return b
 }
 
-// IsCopy is for Yekbar's workers, relays and commands. It reports whether the store's content
+// IsCopy implements storage.Backend. It reports whether the store's content
 // comes from Dump, and nobody has accepted that.
 func (s *backend) IsCopy(context.Context) (bool, error) {
 	s.mu.Lock()

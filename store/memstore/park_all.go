@@ -9,7 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
 
-// ParkAll is for Yekbar's workers. It parks those of a consumer's messages that have no claim, all
+// ParkAll implements storage.Backend. It parks those of a consumer's messages that have no claim, all
 // at once, and returns the old claims of the others. wait limits the wait for copies in flight.
 func (s *backend) ParkAll(ctx context.Context, messages []*yekbar.HeldMessage, wait time.Duration) ([]yekbar.Claimed, error) {
 	timeout := time.NewTimer(wait)

@@ -9,7 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-// RenewLease is for Yekbar's workers. It extends the lease of a parked message.
+// RenewLease implements storage.Backend. It extends the lease of a parked message.
 func (s *backend) RenewLease(ctx context.Context, l storage.Lease, d time.Duration) (due time.Time, err error) {
 	if err := ctx.Err(); err != nil {
 		return time.Time{}, fmt.Errorf("memstore: renew the lease of message %q of consumer %q: %w", l.MessageID, l.Consumer, err)

@@ -10,7 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
 )
 
-// EndStandIn is for Yekbar's workers. A stand-in is a copy of a message that was parked under
+// EndStandIn implements storage.Backend. A stand-in is a copy of a message that was parked under
 // another ID, because a running handler had the claim own. If that claim doesn't exist now, the
 // stand-in becomes the parked message. Otherwise it is deleted, unless conflict returns an error for
 // the stored claim.

@@ -13,8 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/storage/trail"
 )
 
-// Trail is for Yekbar's own tools, which read a message's story with it. Its result can
-// change with each release.
+// Trail implements storage.Backend.
 func (s *backend) Trail() trail.Reader { return trailReader{s} }
 
 // link adds a link to the transaction. The caller holds the lock.

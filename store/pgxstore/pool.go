@@ -15,7 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
-// Pool is for Yekbar's workers, which divide the connections of a pool among them. It returns the
+// Pool implements storage.Backend, so that workers can divide the connections. It returns the
 // *pgxpool.Pool and its limit.
 func (s *backend) Pool() (pool any, connections int) { return s.pool.Pool, s.connections }
 

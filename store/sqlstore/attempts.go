@@ -34,7 +34,7 @@ func (s *backend) AddFailure(ctx context.Context, consumer, messageID, failure s
 	return a, nil
 }
 
-// CountFailures is for Yekbar's workers. It returns how many failures AddFailure has recorded.
+// CountFailures implements storage.Backend. It returns how many failures AddFailure has recorded.
 func (s *backend) CountFailures(ctx context.Context, consumer, messageID string) (failed int, err error) {
 	err = s.read(ctx, func(rows *sql.Rows) error { return rows.Scan(&failed) }, query.Clauses(
 		"SELECT failed",

@@ -59,7 +59,7 @@ func (p place) isCopyOf(home place) bool {
 	return p.xmin != home.xmin && !wasRewritten
 }
 
-// IsCopy is for Yekbar's workers, relays and commands. It reports whether the tables were loaded
+// IsCopy implements storage.Backend. It reports whether the tables were loaded
 // from a dump or by logical replication, and nobody has accepted that. Only PostgreSQL can tell.
 func (s *backend) IsCopy(ctx context.Context) (bool, error) {
 	present, home, err := s.readPlaces(ctx)

@@ -13,7 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-// ParkAll is for Yekbar's workers. It parks those of a consumer's messages that have no claim, in
+// ParkAll implements storage.Backend. It parks those of a consumer's messages that have no claim, in
 // one transaction, and returns the old claims of the others. wait limits the wait for copies in flight.
 func (s *backend) ParkAll(ctx context.Context, messages []*yekbar.HeldMessage, wait time.Duration) (claimed []yekbar.Claimed, err error) {
 	if len(messages) == 0 {

@@ -15,7 +15,7 @@ import (
 // connections. The pool's own statistics add up the waits of everybody.
 type poolWait struct{ nanoseconds atomic.Int64 }
 
-// Pool is for Yekbar's workers, which divide the connections of a pool among them. It returns the
+// Pool implements storage.Backend, so that workers can divide the connections. It returns the
 // *sql.DB and its limit, or 0 if there is nothing to divide: SQLite has one writer.
 func (s *backend) Pool() (pool any, connections int) {
 	if s.dialect == SQLite {

@@ -10,7 +10,7 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore/internal/query"
 )
 
-// RenewLease is for Yekbar's workers. It extends the lease of a parked message.
+// RenewLease implements storage.Backend. It extends the lease of a parked message.
 func (s *backend) RenewLease(ctx context.Context, l storage.Lease, lease time.Duration) (due time.Time, err error) {
 	d := s.sql
 	err = s.briefTx(ctx, func(t *transaction) (commit bool, err error) {

@@ -82,6 +82,5 @@ func (s *backend) SumMinutes(ctx context.Context, width time.Duration, from time
 	return s.reports().SumMinutes(ctx, width, from)
 }
 
-// Trail is for Yekbar's own tools, which read a message's story with it. Its result can
-// change with each release.
+// Trail implements storage.Backend.
 func (s *backend) Trail() trail.Reader { return batchReader{s.reports().Trail(s.cfg.Links), s} }

@@ -5,7 +5,6 @@ import (
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 )
 
-// alarmHoldsEffects is for Yekbar's own stores, which keep settings.
 func alarmHoldsEffects[Tx any](e *env[Tx]) {
 	s := e.backend
 	e.mustRegister(suite, recovery.Effects)

@@ -128,7 +128,6 @@ func ignoredEnvelopes[Tx any](e *env[Tx]) {
 	e.wantEnvelope("parked", h.Envelope())
 }
 
-// renamedEnvelopes is for Yekbar's own stores.
 func renamedEnvelopes[Tx any](e *env[Tx]) {
 	underFormerName := func(id, messageType string) {
 		h := held(id, yekbar.StateParked, yekbar.ReasonDelayed)

@@ -36,7 +36,6 @@ func renamesBack[Tx any](e *env[Tx]) {
 	wantRenamed("new", suite)
 }
 
-// renamesInSteps is for Yekbar's own stores.
 func renamesInSteps[Tx any](e *env[Tx]) {
 	pauseFirst := func(name, former string, want error) {
 		e.Helper()
@@ -69,7 +68,6 @@ func renamesInSteps[Tx any](e *env[Tx]) {
 	wantPaused(false)
 }
 
-// renamesOpenClaim is for Yekbar's own stores.
 func renamesOpenClaim[Tx any](e *env[Tx]) {
 	e.needLockWait()
 	e.mustRegister(suite, "s")
@@ -105,7 +103,6 @@ func renamesCall[Tx any](e *env[Tx]) {
 	e.wantHeld(1)
 }
 
-// renamesConflict is for Yekbar's own stores.
 func renamesConflict[Tx any](e *env[Tx]) {
 	const applied, parked, dead = yekbar.StateApplied, yekbar.StateParked, yekbar.StateDead
 
@@ -188,7 +185,6 @@ func renamesConflict[Tx any](e *env[Tx]) {
 	e.wantHeld(len(cases) + 2) // the claims of "c" and "d" have held messages, too
 }
 
-// settingsKept is for Yekbar's own stores.
 func settingsKept[Tx any](e *env[Tx]) {
 	s := e.backend
 	raise := func(consumer string) {
