@@ -327,7 +327,11 @@ func (d *database) Claim(ctx context.Context, consumer, id string) (yekbar.Claim
 	return d.Store.Claim(ctx, consumer, id)
 }
 
-func (d *database) Trail() trail.Reader { return claimByClaim{d.Store.Trail(), d} }
+func (d *database) Trail() trail.Reader {
+	// A test replaces Store while the database is down. This read orders the next one after that.
+	d.down.Load()
+	return claimByClaim{d.Store.Trail(), d}
+}
 
 func (d *database) Paused(ctx context.Context, consumer string) (yekbar.Actor, bool, error) {
 	if err := d.unavailable(); err != nil {
