@@ -42,7 +42,7 @@ type database interface {
 }
 
 // Only stores with an SQL database have the rest of this file, and yekbar.StandbyStore. Find these
-// interfaces with yekbar.Find.
+// interfaces with SQLOf, MigratorOf or yekbar.Find.
 
 // An SQLStore keeps its tables in an SQL database.
 type SQLStore interface {

@@ -41,7 +41,7 @@ type heldMessages interface {
 	// HeldKeys may find any. It waits a few milliseconds for other callers.
 	//
 	// True is always a right answer. It is also the answer after an error, and on a server that
-	// takes no writes: the worker's own call then finds out what is wrong.
+	// takes no writes: the worker's own call then reports the error.
 	Glance(ctx context.Context, consumer string, withKeys bool) (due, keys bool)
 
 	// ExpectHeadStarts says that new messages of the consumer may have a head start. So

@@ -6,7 +6,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 )
 
-// registry knows all consumers, what they read, and how far.
+// registry knows all consumers, their subscriptions, and their positions.
 type registry interface {
 	// Register stores a consumer the first time. Later it compares the
 	// subscription, and returns a *SubscriptionError if it is another one.
@@ -37,7 +37,7 @@ type registry interface {
 // A Registration describes a consumer. Its worker sends it to the database at the start.
 type Registration struct {
 	Consumer string
-	// Subscription names what the consumer reads, as the broker adapter calls
+	// Subscription is the consumer's queue, topic or stream, as the adapter names
 	// it. If it is "", it is neither stored nor compared.
 	Subscription string
 	// FormerNames are earlier names of the consumer. Everything that is stored

@@ -100,7 +100,10 @@ func scanHeld(rows *sql.Rows, more ...any) (*yekbar.HeldMessage, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read held message %q of consumer %q: %w", h.MessageID, h.Consumer, err)
 	}
-	h.At, h.Due, m.Time = at.Time, due.Time, sqlvalue.DecodeTime(eventTime)
+
+	h.At = at.Time
+	h.Due = due.Time
+	m.Time = sqlvalue.DecodeTime(eventTime)
 	h.Version = storage.ContentVersion(&h)
 	return &h, nil
 }

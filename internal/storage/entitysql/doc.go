@@ -1,3 +1,3 @@
-// Package entitysql has what the stores share about the versions of entities: PostgreSQL's
+// Package entitysql has the stores' shared code for the versions of entities: PostgreSQL's
 // statement that raises them, and the audit entry of a reset.
 package entitysql
