@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/otelyekbar
 go 1.27.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270108143518-cbbcd757042c
+	github.com/yekbar-go/yekbar v0.0.0-20270108144414-cdee518977d5
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0

@@ -3,6 +3,6 @@ module github.com/yekbar-go/yekbar/protoyekbar
 go 1.27.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270108143518-cbbcd757042c
+	github.com/yekbar-go/yekbar v0.0.0-20270108144414-cdee518977d5
 	google.golang.org/protobuf v1.36.12
 )

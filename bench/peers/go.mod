@@ -10,9 +10,9 @@ require (
 	github.com/nats-io/nats.go v1.56.0
 	github.com/riverqueue/river v0.52.0
 	github.com/riverqueue/river/riverdriver/riverpgxv5 v0.52.0
-	github.com/yekbar-go/yekbar v0.0.0-20270108143518-cbbcd757042c
-	github.com/yekbar-go/yekbar/broker/natsbroker v0.0.0-20270108143518-cbbcd757042c
-	github.com/yekbar-go/yekbar/store/pgxstore v0.0.0-20270108143518-cbbcd757042c
+	github.com/yekbar-go/yekbar v0.0.0-20270108144414-cdee518977d5
+	github.com/yekbar-go/yekbar/broker/natsbroker v0.0.0-20270108144414-cdee518977d5
+	github.com/yekbar-go/yekbar/store/pgxstore v0.0.0-20270108144414-cdee518977d5
 )
 
 require (
