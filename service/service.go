@@ -86,10 +86,14 @@ type Service[Tx any] struct {
 
 type closer = func(context.Context) error
 
-// New returns a service without parts. It neither migrates nor closes the store.
-func New[Tx any](store yekbar.Store[Tx], c Config) *Service[Tx] {
+// New returns a service without parts. It neither migrates nor closes the store. config is
+// optional.
+func New[Tx any](store yekbar.Store[Tx], config ...Config) *Service[Tx] {
+	c, err := oneConfig("the service", config)
 	c.RequestGrace = cmp.Or(c.RequestGrace, 20*time.Second)
 	s := &Service[Tx]{store: store, config: c, names: map[string]string{}}
+	s.Check(err)
+
 	s.migrator, _ = yekbar.Find[storage.Migrator](store)
 	s.checks.log = s.log()
 	s.checks.all = append(s.checks.all, func(ctx context.Context) error { return late.Ping(ctx, s.migrator) })
