@@ -1,10 +1,10 @@
 // Package broker has the interfaces between Yekbar and a message broker. An
 // adapter implements them; you open a [Source] or a [Publisher] and pass it on:
 //
-//	app := service.New(store, service.Config{})
+//	app := service.New(store)
 //	url := "nats://127.0.0.1:4222/ORDERS/inventory"
 //	source := service.OpenSource(ctx, app, natsbroker.OpenSource, url)
-//	app.Consume("inventory", source, takeStock, yekbar.Config{}, worker.Config{})
+//	app.Consume("inventory", source, takeStock)
 //
 // Without the package service, give the source to worker.New. If your broker has no adapter, the
 // package push makes a source of the code that already receives your messages.

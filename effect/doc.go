@@ -4,9 +4,9 @@
 // A transaction plans an effect. If it commits, a worker makes the call, stores what
 // the destination answered, and makes the change that follows from the answer:
 //
-//	app := service.New(store, service.Config{})
-//	charges := app.Effect("charge-card", charge, paid, effect.Config{Repeat: 23 * time.Hour}, worker.Config{})
-//	app.Consume("orders", source, takeOrder, yekbar.Config{}, worker.Config{})
+//	app := service.New(store)
+//	charges := app.Effect("charge-card", charge, paid, effect.Config{Repeat: 23 * time.Hour})
+//	app.Consume("orders", source, takeOrder)
 //	return app.Run(ctx)
 //
 //	func takeOrder(ctx context.Context, tx pgx.Tx, m *yekbar.Message) error { // a handler

@@ -11,7 +11,6 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/memstore"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 // The usual way: a service makes the effect and runs its worker. The charge is planned twice with
@@ -31,7 +30,7 @@ func Example() {
 
 	store := memstore.New() // in production: pgxstore or sqlstore
 	app := service.New(store, service.Config{Logger: slog.New(slog.DiscardHandler)})
-	charges := app.Effect("charge-card", charge, paid, effect.Config{Repeat: 23 * time.Hour}, worker.Config{})
+	charges := app.Effect("charge-card", charge, paid, effect.Config{Repeat: 23 * time.Hour})
 	if err := app.Err(); err != nil {
 		panic(err)
 	}

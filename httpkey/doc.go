@@ -6,7 +6,7 @@
 // the answer in the database transaction that makes the change, and gives the
 // stored answer to every repeat:
 //
-//	app := service.New(store, service.Config{})
+//	app := service.New(store)
 //	mux.Handle("POST /orders", app.Keyed("shop", createOrder, httpkey.Config{Caller: user}))
 //
 //	func createOrder(w http.ResponseWriter, r *http.Request, tx pgx.Tx) error {

@@ -8,8 +8,8 @@
 //
 // The package service makes the outbox, and runs the relay beside your consumers:
 //
-//	app := service.New(store, service.Config{})
-//	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})
+//	app := service.New(store)
+//	box := app.Outbox(publisher)
 //	...
 //	err := app.Run(ctx)
 //

@@ -12,7 +12,6 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/memstore"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 // A handler adds a message to its transaction, and the service's relay publishes it after COMMIT.
@@ -23,12 +22,12 @@ func Example() {
 	store := memstore.New()
 	b := membroker.New(membroker.Config{Topics: []string{"orders", "invoices"}})
 
-	app := service.New(store, service.Config{})
-	box := app.Outbox(b.Publisher(), outbox.Config{}, outbox.RelayConfig{})
+	app := service.New(store)
+	box := app.Outbox(b.Publisher())
 	bill := func(ctx context.Context, tx *memstore.Tx, m *yekbar.Message) error {
 		return box.AddJSON(ctx, tx, "invoices", m.ID, map[string]string{"order": m.ID})
 	}
-	app.Consume("billing", b.Source("orders"), bill, yekbar.Config{}, worker.Config{})
+	app.Consume("billing", b.Source("orders"), bill)
 
 	err := b.Publisher().Publish(ctx, []*yekbar.Message{{ID: "order-1", Topic: "orders"}})
 	if err != nil {
@@ -53,8 +52,8 @@ func ExampleOutbox_AddAfter() {
 	store := memstore.New()
 	b := membroker.New(membroker.Config{Topics: []string{"reminders"}})
 
-	app := service.New(store, service.Config{})
-	box := app.Outbox(b.Publisher(), outbox.Config{}, outbox.RelayConfig{})
+	app := service.New(store)
+	box := app.Outbox(b.Publisher())
 
 	err := store.InTx(ctx, func(ctx context.Context, tx *memstore.Tx) error {
 		reminder := &yekbar.Message{Topic: "reminders", Payload: []byte("please pay")}
@@ -83,8 +82,8 @@ func ExampleOutbox_AddOrdered() {
 	store := memstore.New()
 	b := membroker.New(membroker.Config{Capabilities: membroker.Typical()}) // delivers in order
 
-	app := service.New(store, service.Config{})
-	box := app.Outbox(b.Publisher(), outbox.Config{}, outbox.RelayConfig{})
+	app := service.New(store)
+	box := app.Outbox(b.Publisher())
 
 	err := store.InTx(ctx, func(ctx context.Context, tx *memstore.Tx) error {
 		return box.AddOrdered(ctx, tx,
@@ -116,8 +115,8 @@ func ExampleRoute() {
 	shop := membroker.New(membroker.Config{Topics: []string{"orders"}})
 	archive := membroker.New(membroker.Config{Topics: []string{"audit.orders"}})
 
-	app := service.New(store, service.Config{})
-	box := app.Outbox(shop.Publisher(), outbox.Config{}, outbox.RelayConfig{
+	app := service.New(store)
+	box := app.Outbox(shop.Publisher(), outbox.RelayConfig{
 		Routes: []outbox.Route{{Pattern: "audit.>", To: archive.Publisher()}},
 	})
 

@@ -5,8 +5,8 @@
 //		OrderingKey: protoyekbar.Field((*pb.Price).GetSku),
 //		Fingerprint: protoyekbar.Fingerprint(),
 //	}
-//	app := service.New(store, service.Config{})
-//	app.Consume("prices", source, protoyekbar.Handler(setPrice), config, worker.Config{})
+//	app := service.New(store)
+//	app.Consume("prices", source, protoyekbar.Handler(setPrice), config)
 //
 // Leave ID out if the transport carries the ID.
 //

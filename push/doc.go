@@ -2,8 +2,8 @@
 // of a client library, a router, an HTTP handler, or a loop with checkpoints.
 //
 //	source, err := push.New(push.Config{Subscription: "ledger inventory", Loop: receive})
-//	app := service.New(store, service.Config{})
-//	app.Consume("inventory", source, takeStock, yekbar.Config{}, worker.Config{})
+//	app := service.New(store)
+//	app.Consume("inventory", source, takeStock)
 //
 // Without the package service, give the source to worker.New.
 //

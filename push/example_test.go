@@ -9,7 +9,6 @@ import (
 	"github.com/yekbar-go/yekbar/push"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/memstore"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 // An eventLog stands for the client of an event store.
@@ -68,7 +67,7 @@ func Example() {
 	app.Consume("inventory", app.Source(newSource(client)), func(_ context.Context, _ *memstore.Tx, m *yekbar.Message) error {
 		fmt.Printf("%s: %s\n", m.ID, m.Payload)
 		return nil
-	}, yekbar.Config{}, worker.Config{})
+	})
 	if err := app.Run(ctx); err != nil {
 		fmt.Println(err)
 	}

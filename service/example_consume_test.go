@@ -41,9 +41,9 @@ func ExampleService_Consume_several() {
 		return tx.Insert("invoice for "+m.ID, m.Payload)
 	}
 
-	app := service.New(memstore.New(), service.Config{})
-	app.Consume("inventory", queues.Source("to-inventory"), takeStock, yekbar.Config{}, worker.Config{})
-	app.Consume("billing", queues.Source("to-billing"), writeInvoice, yekbar.Config{}, worker.Config{})
+	app := service.New(memstore.New())
+	app.Consume("inventory", queues.Source("to-inventory"), takeStock)
+	app.Consume("billing", queues.Source("to-billing"), writeInvoice)
 	if err := app.Run(ctx); err != nil {
 		log.Fatal(err)
 	}
@@ -76,8 +76,8 @@ func ExampleService_Consume_retries() {
 		return tx.Insert(m.ID, m.Payload)
 	}
 
-	app := service.New(memstore.New(), service.Config{})
-	app.Consume("ledger", queues.Source("payments"), book, yekbar.Config{}, worker.Config{
+	app := service.New(memstore.New())
+	app.Consume("ledger", queues.Source("payments"), book, worker.Config{
 		MaxAttempts: 5,
 		Backoff:     yekbar.Backoff{Min: time.Millisecond, Max: time.Minute},
 	})
@@ -112,8 +112,8 @@ func ExampleService_Consume_deadLetters() {
 	}
 
 	store := memstore.New()
-	app := service.New(store, service.Config{})
-	app.Consume("ledger", queues.Source("payments"), book, yekbar.Config{}, worker.Config{Concurrency: 1})
+	app := service.New(store)
+	app.Consume("ledger", queues.Source("payments"), book, worker.Config{Concurrency: 1})
 	if err := app.Run(ctx); err != nil {
 		log.Fatal(err)
 	}
@@ -150,7 +150,7 @@ func ExampleService_Consume_order() {
 
 	// The broker doesn't know a key from the payload, and could spread one account over several
 	// processes. SingleProcess promises that there is no other process.
-	app := service.New(memstore.New(), service.Config{})
+	app := service.New(memstore.New())
 	app.Consume("accounts", queues.Source("accounts"), setState,
 		yekbar.Config{OrderingKey: yekbar.FromJSON("account")},
 		worker.Config{Order: worker.ByKey, SingleProcess: true})
@@ -163,8 +163,7 @@ func ExampleService_Consume_order() {
 	// sara closed
 }
 
-// Worker runs a consumer that Consume can't make, here one with a batch handler.
-func ExampleService_Worker() {
+func ExampleService_ConsumeBatches() {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	queues := brokerWith(&yekbar.Message{Topic: "readings", ID: "reading-1"})
@@ -181,12 +180,8 @@ func ExampleService_Worker() {
 	}
 
 	// A batch takes up to 100 waiting messages. It never waits for more.
-	store := memstore.New()
-	app := service.New(store, service.Config{})
-	consumer, err := yekbar.NewBatchConsumer("readings", store, saveAll, yekbar.Config{})
-	if app.Check(err) {
-		app.Worker(queues.Source("readings"), consumer, worker.Config{Batch: 100})
-	}
+	app := service.New(memstore.New())
+	app.ConsumeBatches("readings", queues.Source("readings"), saveAll)
 	if err := app.Run(ctx); err != nil {
 		log.Fatal(err)
 	}

@@ -11,10 +11,8 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/httpkey"
-	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/memstore"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 // A handler sends a message to the next consumer. The message is published only if the handler's
@@ -24,8 +22,8 @@ func ExampleService_Outbox() {
 	defer stop()
 	queues := brokerWith(&yekbar.Message{Topic: "orders", ID: "order-1"})
 
-	app := service.New(memstore.New(), service.Config{})
-	box := app.Outbox(queues.Publisher(), outbox.Config{}, outbox.RelayConfig{})
+	app := service.New(memstore.New())
+	box := app.Outbox(queues.Publisher())
 
 	type parcel struct{ Order string }
 	pack := func(ctx context.Context, tx *memstore.Tx, m *yekbar.Message) error {
@@ -41,8 +39,8 @@ func ExampleService_Outbox() {
 		return tx.Insert("shipped "+p.Order, m.Payload)
 	}
 
-	app.Consume("packing", queues.Source("orders"), pack, yekbar.Config{}, worker.Config{})
-	app.Consume("shipping", queues.Source("parcels"), yekbar.JSON(ship), yekbar.Config{}, worker.Config{})
+	app.Consume("packing", queues.Source("orders"), pack)
+	app.Consume("shipping", queues.Source("parcels"), yekbar.JSON(ship))
 	if err := app.Run(ctx); err != nil {
 		log.Fatal(err)
 	}
@@ -77,16 +75,15 @@ func ExampleService_Effect() {
 		return tx.Put(c.Order, []byte(receipt))
 	}
 
-	app := service.New(memstore.New(), service.Config{})
-	charges := app.Effect("charges", effect.DoJSON(chargeCard), effect.ThenJSON(markPaid),
-		effect.Config{}, worker.Config{})
+	app := service.New(memstore.New())
+	charges := app.Effect("charges", effect.DoJSON(chargeCard), effect.ThenJSON(markPaid))
 
 	// With the ID "", Yekbar derives the effect's ID from the handler's message.
 	accept := func(ctx context.Context, tx *memstore.Tx, m *yekbar.Message) error {
 		fmt.Println("accept", m.ID)
 		return charges.PlanJSON(ctx, tx, "", charge{Order: m.ID, Cents: 900})
 	}
-	app.Consume("orders", queues.Source("orders"), accept, yekbar.Config{}, worker.Config{})
+	app.Consume("orders", queues.Source("orders"), accept)
 	if err := app.Run(ctx); err != nil {
 		log.Fatal(err)
 	}
@@ -108,7 +105,7 @@ func ExampleService_Keyed() {
 	}
 
 	// If your service knows its users, let Caller return the user instead.
-	app := service.New(memstore.New(), service.Config{})
+	app := service.New(memstore.New())
 	mux := http.NewServeMux()
 	mux.Handle("POST /orders", app.Keyed("shop", placeOrder, httpkey.Config{Caller: httpkey.Anyone}))
 	if err := app.Err(); err != nil {
@@ -132,7 +129,7 @@ func ExampleService_Keyed() {
 // A service answers health checks on a port of their own. This service hasn't started yet, so it
 // is alive, but not ready.
 func ExampleService_ServeProbes() {
-	app := service.New(memstore.New(), service.Config{})
+	app := service.New(memstore.New())
 	probes := &http.Server{Addr: ":8081", ReadTimeout: 10 * time.Second}
 	app.ServeProbes(probes)
 
@@ -154,8 +151,8 @@ func ExampleService_Err() {
 		return tx.Insert(m.ID, m.Payload)
 	}
 
-	app := service.New(memstore.New(), service.Config{})
-	inventory := app.Consume("inventory", nil, takeStock, yekbar.Config{}, worker.Config{})
+	app := service.New(memstore.New())
+	inventory := app.Consume("inventory", nil, takeStock)
 	if err := app.Err(); err != nil {
 		log.Fatal(err)
 	}

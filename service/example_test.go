@@ -36,9 +36,8 @@ func Example() {
 	}
 
 	// One message runs at a time here, so that the output has a fixed order.
-	app := service.New(memstore.New(), service.Config{})
-	app.Consume("inventory", queues.Source("orders"), yekbar.JSON(takeStock),
-		yekbar.Config{}, worker.Config{Concurrency: 1})
+	app := service.New(memstore.New())
+	app.Consume("inventory", queues.Source("orders"), yekbar.JSON(takeStock), worker.Config{Concurrency: 1})
 	if err := app.Run(ctx); err != nil {
 		log.Fatal(err)
 	}

@@ -1,10 +1,10 @@
 // Package kafkabroker receives messages from Apache Kafka and publishes to it. A source is
 // a member of a consumer group or of a share group.
 //
-//	app := service.New(store, service.Config{})
+//	app := service.New(store)
 //	url := "kafka://127.0.0.1:9092/orders/inventory"
 //	source := service.OpenSource(ctx, app, kafkabroker.OpenSource, url)
-//	app.Consume("inventory", source, takeStock, yekbar.Config{}, worker.Config{})
+//	app.Consume("inventory", source, takeStock)
 //
 // Without the package service, give the result of [OpenSource] to worker.New.
 // [NewSource] takes a [SourceConfig] instead of a URL. Several sources of one group share its

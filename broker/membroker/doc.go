@@ -4,8 +4,8 @@
 //	b := membroker.New(membroker.Config{Capabilities: membroker.Typical()})
 //	err := b.Publisher().Publish(ctx, []*yekbar.Message{{ID: "m-1", Topic: "orders", Payload: order}})
 //	…
-//	app := service.New(store, service.Config{})
-//	app.Consume("inventory", b.Source("orders"), takeStock, yekbar.Config{}, worker.Config{})
+//	app := service.New(store)
+//	app.Consume("inventory", b.Source("orders"), takeStock)
 //	…
 //	b.SetOutage(true)
 //

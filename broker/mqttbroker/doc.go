@@ -1,9 +1,9 @@
 // Package mqttbroker receives from and publishes to an MQTT 5 server, with QoS 1.
 //
-//	app := service.New(store, service.Config{})
+//	app := service.New(store)
 //	url := "mqtt://127.0.0.1:1883/orders/%23?client_id=inventory-1"
 //	source := service.OpenSource(ctx, app, mqttbroker.OpenSource, url)
-//	app.Consume("inventory", source, takeStock, yekbar.Config{}, worker.Config{})
+//	app.Consume("inventory", source, takeStock)
 //
 // Without the package service, give the result of [OpenSource] to worker.New.
 // [NewSource] takes a [SourceConfig] instead of a URL:

@@ -1,9 +1,9 @@
 // Package natsbroker receives messages from NATS JetStream and publishes to it.
 //
-//	app := service.New(store, service.Config{})
+//	app := service.New(store)
 //	url := "nats://127.0.0.1:4222/ORDERS/inventory"
 //	source := service.OpenSource(ctx, app, natsbroker.OpenSource, url)
-//	app.Consume("inventory", source, takeStock, yekbar.Config{}, worker.Config{})
+//	app.Consume("inventory", source, takeStock)
 //
 // Without the package service, give the result of [OpenSource] to worker.New.
 // For a connection of your own, use [NewSource]:

@@ -1,9 +1,9 @@
 // Package rabbitbroker receives from and publishes to RabbitMQ with AMQP 0-9-1.
 //
-//	app := service.New(store, service.Config{})
+//	app := service.New(store)
 //	url := "amqp://shop:secret@127.0.0.1:5672/?queue=orders&ensure=true"
 //	source := service.OpenSource(ctx, app, rabbitbroker.OpenSource, url)
-//	app.Consume("inventory", source, takeStock, yekbar.Config{}, worker.Config{})
+//	app.Consume("inventory", source, takeStock)
 //
 // Without the package service, give the result of [OpenSource] to worker.New.
 // [NewSource] takes a [SourceConfig] instead of a URL.

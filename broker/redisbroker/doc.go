@@ -1,9 +1,9 @@
 // Package redisbroker receives messages from Redis Streams and publishes to them.
 //
-//	app := service.New(store, service.Config{})
+//	app := service.New(store)
 //	url := "redis://127.0.0.1:6379/orders/inventory?ensure=true"
 //	source := service.OpenSource(ctx, app, redisbroker.OpenSource, url)
-//	app.Consume("inventory", source, takeStock, yekbar.Config{}, worker.Config{})
+//	app.Consume("inventory", source, takeStock)
 //
 // Without the package service, give the result of [OpenSource] to worker.New.
 //

@@ -6,8 +6,8 @@
 //	db, err := sqlstore.Open("pgx", url) // or sql.Open
 //	b, err := sqlbroker.New(db, schema.PostgreSQL, sqlbroker.Config{})
 //	source, err := sqlbroker.NewSource(ctx, b, sqlbroker.SourceConfig{Queue: "orders"})
-//	app := service.New(store, service.Config{})
-//	app.Consume("inventory", source, takeStock, yekbar.Config{}, worker.Config{})
+//	app := service.New(store)
+//	app.Consume("inventory", source, takeStock)
 //	…
 //	publisher, err := sqlbroker.NewPublisher(b, sqlbroker.PublisherConfig{})
 //	err = publisher.Publish(ctx, ms)          // in a transaction of its own

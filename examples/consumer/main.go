@@ -23,7 +23,6 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 func main() {
@@ -74,10 +73,10 @@ func run() error {
 	stock := service.OpenPublisher(ctx, app, natsbroker.OpenPublisher, natsURL+"/STOCK"+ensure+"stock.>")
 	others := service.OpenPublisher(ctx, app, natsbroker.OpenPublisher, natsURL) // for placeOrder
 
-	box := app.Outbox(others, outbox.Config{}, outbox.RelayConfig{Routes: []outbox.Route{{Pattern: "stock.>", To: stock}}})
+	box := app.Outbox(others, outbox.RelayConfig{Routes: []outbox.Route{{Pattern: "stock.>", To: stock}}})
 	app.Consume("inventory", source, yekbar.JSON(inventory{box}.takeStock), yekbar.Config{
 		Scope: yekbar.ScopeTopic, // the stream has several subjects
-	}, worker.Config{})
+	})
 
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.Handler())

@@ -15,7 +15,6 @@ import (
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 // Order is the JSON payload of a message.
@@ -62,8 +61,8 @@ func run() error {
 	// The source is the subscription "inventory" of the stream ORDERS. ensure=true creates both.
 	url := os.Getenv("NATS_URL") + "/ORDERS/inventory?ensure=true&stream_subjects=orders&stream_max_age=168h"
 
-	app := service.New(store, service.Config{})
+	app := service.New(store)
 	source := service.OpenSource(ctx, app, natsbroker.OpenSource, url)
-	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(takeStock))
 	return app.Run(ctx)
 }

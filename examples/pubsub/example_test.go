@@ -10,10 +10,8 @@ import (
 	"cloud.google.com/go/pubsub/v2"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/memstore"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 func Example() {
@@ -25,9 +23,9 @@ func Example() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 
-	app := service.New(store, service.Config{})
-	app.Consume("inventory", app.Source(Pull(ctx, client, "inventory")), takeStock, yekbar.Config{}, worker.Config{})
-	app.Outbox(Publisher(client), outbox.Config{}, outbox.RelayConfig{})
+	app := service.New(store)
+	app.Consume("inventory", app.Source(Pull(ctx, client, "inventory")), takeStock)
+	app.Outbox(Publisher(client))
 	if err := app.Run(ctx); err != nil {
 		slog.Error("the service has ended", "error", err)
 	}

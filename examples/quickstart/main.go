@@ -24,7 +24,6 @@ import (
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 const tables = `
@@ -111,12 +110,12 @@ func run(address string) error {
 	if err != nil {
 		return err
 	}
-	app := service.New(store, service.Config{})
+	app := service.New(store)
 	source := app.Source(sqlbroker.NewSource(ctx, queue, sqlbroker.SourceConfig{Queue: "orders"}))
 	publisher := app.Publisher(sqlbroker.NewPublisher(queue, sqlbroker.PublisherConfig{}))
 
-	s := shop{db: db, box: app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})}
-	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{Scope: yekbar.ScopeTopic}, worker.Config{})
+	s := shop{db: db, box: app.Outbox(publisher)}
+	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{Scope: yekbar.ScopeTopic})
 
 	guest := func(*http.Request) string { return "guest" } // a real shop returns the user who is signed in
 	mux := http.NewServeMux()

@@ -22,7 +22,6 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/httpkey"
 	"github.com/yekbar-go/yekbar/otelyekbar"
-	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -74,8 +73,8 @@ func run() error {
 // newShop also returns the consumer, for the test.
 func newShop(app *service.Service[pgx.Tx], from broker.Source, to broker.Publisher, payments effect.HTTP) (*shop, *yekbar.Consumer[pgx.Tx]) {
 	s := &shop{
-		box:     app.Outbox(to, outbox.Config{}, outbox.RelayConfig{}),
-		charges: app.Effect("charge-card", payments.Do, effect.ThenJSON(paid), effect.Config{Repeat: 23 * time.Hour}, worker.Config{}),
+		box:     app.Outbox(to),
+		charges: app.Effect("charge-card", payments.Do, effect.ThenJSON(paid), effect.Config{Repeat: 23 * time.Hour}),
 	}
 	return s, app.Consume("inventory", from, yekbar.ByType(map[string]yekbar.Handler[pgx.Tx]{
 		"orders.placed":    yekbar.JSON(s.takeStock),

@@ -66,7 +66,7 @@ func newInstance(t testing.TB) yekbartest.Instance[pgx.Tx] {
 	return yekbartest.Instance[pgx.Tx]{
 		Store: pgxstore.New(pool, pgxstore.Config{}),
 		Consumer: func(s yekbar.Store[pgx.Tx]) (*yekbar.Consumer[pgx.Tx], error) {
-			app := service.New(s, service.Config{})
+			app := service.New(s)
 			_, inventory := newShop(app, nil, nil, effect.HTTP{})
 			return inventory, app.Err()
 		},

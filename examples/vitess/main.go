@@ -21,7 +21,6 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
 	"github.com/yekbar-go/yekbar/effect"
-	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -106,7 +105,7 @@ func (s shard) Run(ctx context.Context) error {
 	// With the scope, the claims of orders and charges begin with their tenant: see vschema.json.
 	charges := effect.Config{Repeat: 23 * time.Hour, Consumer: yekbar.Config{Scope: tenantOf}}
 	business := shop{
-		box:     app.Outbox(to, outbox.Config{}, outbox.RelayConfig{}),
+		box:     app.Outbox(to),
 		charges: app.Effect("charge-card", payments.Do, effect.ThenJSON(paid), charges, worker.Config{Concurrency: 4}),
 	}
 	app.Consume("inventory", from, yekbar.JSON(business.takeStock), yekbar.Config{

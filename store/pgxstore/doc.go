@@ -6,8 +6,8 @@
 //	store := pgxstore.New(pool, pgxstore.Config{})
 //	err = store.Migrate(ctx)
 //	…
-//	app := service.New(store, service.Config{})
-//	app.Consume("inventory", source, takeStock, yekbar.Config{}, worker.Config{})
+//	app := service.New(store)
+//	app.Consume("inventory", source, takeStock)
 //	return app.Run(ctx)
 //
 // The package service is the usual way to run consumers, the outbox and effects. Use
@@ -26,8 +26,8 @@
 //
 // A message takes two round trips to the server, and those of the handler's own
 // statements: BEGIN and the claim travel together, and so do COMMIT and the
-// statements that the handler gave to [Queue]. A message of
-// yekbar.NewStatementConsumer takes one round trip.
+// statements that the handler gave to [Queue]. A message of a
+// yekbar.StatementHandler takes one round trip.
 //
 // Outbox messages are queued too. Planning an effect takes one round trip, and the
 // statements that are queued by then travel with it.

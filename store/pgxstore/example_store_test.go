@@ -13,7 +13,6 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 // The usual way: a service runs the consumer, and the handler writes through its argument tx.
@@ -41,8 +40,8 @@ func ExampleNew() {
 		return err
 	}
 
-	app := service.New(store, service.Config{})
-	app.Consume("inventory", source, takeStock, yekbar.Config{}, worker.Config{})
+	app := service.New(store)
+	app.Consume("inventory", source, takeStock)
 	if err := app.Run(ctx); err != nil {
 		fmt.Println(err)
 	}

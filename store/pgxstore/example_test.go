@@ -11,7 +11,6 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 // The first consumer of the README. Each program writes its own takeStock; the
@@ -34,7 +33,7 @@ func run(ctx context.Context, pool *pgxpool.Pool, source broker.Source) error {
 		return err
 	}
 
-	app := service.New(store, service.Config{})
-	app.Consume("inventory", source, takeStock, yekbar.Config{}, worker.Config{})
+	app := service.New(store)
+	app.Consume("inventory", source, takeStock)
 	return app.Run(ctx)
 }

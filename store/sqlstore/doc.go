@@ -7,8 +7,8 @@
 //	store := sqlstore.New(db, sqlstore.SQLite, sqlstore.Config{})
 //	err = store.Migrate(ctx)
 //	…
-//	app := service.New(store, service.Config{})
-//	app.Consume("inventory", source, takeStock, yekbar.Config{}, worker.Config{})
+//	app := service.New(store)
+//	app.Consume("inventory", source, takeStock)
 //	err = app.Run(ctx)
 //
 // Consume, of the package service, is the usual way to run a consumer. If your own code

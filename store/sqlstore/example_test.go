@@ -10,7 +10,6 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 // The program must also import a driver, here modernc.org/sqlite, and create the table
@@ -35,8 +34,8 @@ func Example() {
 		return err
 	}
 
-	app := service.New(store, service.Config{})
-	app.Consume("inventory", source, takeStock, yekbar.Config{}, worker.Config{})
+	app := service.New(store)
+	app.Consume("inventory", source, takeStock)
 	if err := app.Run(ctx); err != nil {
 		log.Fatal(err)
 	}
@@ -104,7 +103,7 @@ func ExampleFrom() {
 
 	app.Consume("inventory", source, func(ctx context.Context, _ *sql.Tx, m *yekbar.Message) error {
 		return take(ctx, string(m.Payload))
-	}, yekbar.Config{}, worker.Config{})
+	})
 }
 
 // InTx is for a change that no message has caused. It writes no claim, so each call takes effect.

@@ -18,7 +18,6 @@ import (
 	"github.com/yekbar-go/yekbar/push"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 // Order is the JSON payload of a message.
@@ -95,13 +94,13 @@ func run() error {
 		return err
 	}
 
-	app := service.New(store, service.Config{})
+	app := service.New(store)
 	source := app.Source(push.New(push.Config{
 		Subscription: "list orders",
 		Loop:         receive,
 		Redelivery:   7 * 24 * time.Hour, // your promise: no order stays in the list for longer
 	}))
 	config := yekbar.Config{ID: yekbar.FromJSON("event_id").ID}
-	app.Consume("inventory", source, yekbar.JSON(takeStock), config, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(takeStock), config)
 	return app.Run(ctx)
 }

@@ -18,7 +18,6 @@ import (
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 // Order is the JSON payload of a message.
@@ -74,8 +73,8 @@ func run() error {
 		return err
 	}
 
-	app := service.New(store, service.Config{})
+	app := service.New(store)
 	source := app.Source(sqlbroker.NewSource(ctx, queues, sqlbroker.SourceConfig{Queue: "orders"}))
-	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(takeStock))
 	return app.Run(ctx)
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/yekbar-go/yekbar/broker/sqsbroker"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 // Order is the JSON payload of a message.
@@ -58,8 +57,8 @@ func run() error {
 		return err
 	}
 
-	app := service.New(store, service.Config{})
+	app := service.New(store)
 	source := service.OpenSource(ctx, app, sqsbroker.OpenSource, os.Getenv("BROKER_URL"))
-	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(takeStock))
 	return app.Run(ctx)
 }

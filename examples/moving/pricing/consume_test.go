@@ -14,7 +14,6 @@ import (
 	"github.com/yekbar-go/yekbar/push"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/memstore"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 // The code for protobuf in docs/consume/handler.md. It is here because it needs a generated type.
@@ -41,12 +40,12 @@ func TestAProtobufMessageTakesEffectOnce(t *testing.T) {
 		return nil
 	}
 
-	app := service.New(memstore.New(), service.Config{})
+	app := service.New(memstore.New())
 	source := app.Source(push.New(push.Config{Subscription: "prices", Loop: deliverTwice}))
 	app.Consume("prices", source, protoyekbar.Handler(setPrice), yekbar.Config{
 		ID:          protoyekbar.Field((*pb.PriceChanged).GetId).ID, // unless a header has the ID
 		Fingerprint: protoyekbar.Fingerprint(),
-	}, worker.Config{})
+	})
 	if err := app.Run(ctx); err != nil || cents.Load() != 450 {
 		t.Errorf("got %d cents, %v; want 450", cents.Load(), err)
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/test/harness/brokerpage"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -40,7 +39,7 @@ func TestTheManualsPublisher(t *testing.T) {
 	publisherURL := server
 
 	publisher := service.OpenPublisher(ctx, app, kafkabroker.OpenPublisher, publisherURL)
-	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})
+	box := app.Outbox(publisher)
 	s.RoundTrip(box, source, topic)
 }
 
@@ -52,6 +51,6 @@ func TestTheManualsTwoTopics(t *testing.T) {
 	source := service.OpenSource(ctx, app, kafkabroker.OpenSource, server+"/"+first+","+second+"/"+first+"?ensure=true")
 
 	publisher := service.OpenPublisher(ctx, app, kafkabroker.OpenPublisher, server)
-	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})
+	box := app.Outbox(publisher)
 	s.TwoTopics(box, source, first, second)
 }

@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
-	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/test/harness/brokerpage"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -30,6 +29,6 @@ func TestTheManualsPublisher(t *testing.T) {
 	publisherURL := server
 
 	publisher := service.OpenPublisher(ctx, app, natsbroker.OpenPublisher, publisherURL)
-	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})
+	box := app.Outbox(publisher)
 	s.RoundTrip(box, source, topic)
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/yekbar-go/yekbar/broker/redisbroker"
 	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/push"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -42,7 +41,7 @@ func TestTheManualsPublisher(t *testing.T) {
 	publisherURL := server
 
 	publisher := service.OpenPublisher(ctx, app, redisbroker.OpenPublisher, publisherURL)
-	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})
+	box := app.Outbox(publisher)
 	s.RoundTrip(box, source, topic)
 }
 
@@ -86,7 +85,7 @@ func TestTheManualsOwnClient(t *testing.T) {
 	source := app.Source(redisbroker.NewSource(ctx, client, group))
 
 	publisher := service.OpenPublisher(ctx, app, redisbroker.OpenPublisher, server)
-	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})
+	box := app.Outbox(publisher)
 	s.RoundTrip(box, source, "orders")
 }
 
@@ -125,6 +124,6 @@ func TestTheManualsPushPublisher(t *testing.T) {
 			return client.RPush(ctx, m.Topic, m.Payload).Err()
 		},
 	}
-	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})
+	box := app.Outbox(publisher)
 	s.RoundTrip(box, app.Source(push.New(push.Config{Subscription: list, Loop: receive})), list)
 }

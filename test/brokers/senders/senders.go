@@ -22,18 +22,18 @@ import (
 
 func stripe[Tx any](ctx context.Context, app *service.Service[Tx], url string, handler yekbar.Handler[Tx]) {
 	source := app.Source(webhook.OpenSource(ctx, url+"?format=stripe&secret_env=STRIPE_SECRET"))
-	app.Consume("payments", source, handler, yekbar.Config{}, worker.Config{})
+	app.Consume("payments", source, handler)
 }
 
 func svix[Tx any](ctx context.Context, app *service.Service[Tx], url string, handler yekbar.Handler[Tx]) {
 	source := app.Source(webhook.OpenSource(ctx, url+"?secret_env=SVIX_SECRET"))
 	config := yekbar.Config{Type: yekbar.FromJSON("event_type")}
-	app.Consume("users", source, handler, config, worker.Config{})
+	app.Consume("users", source, handler, config)
 }
 
 func shopify[Tx any](ctx context.Context, app *service.Service[Tx], url string, handler yekbar.Handler[Tx]) {
 	source := app.Source(webhook.OpenSource(ctx, url+"?format=shopify&secret_env=SHOPIFY_SECRET"))
-	app.Consume("orders", source, handler, yekbar.Config{Timeout: 3 * time.Second}, worker.Config{})
+	app.Consume("orders", source, handler, yekbar.Config{Timeout: 3 * time.Second})
 }
 
 func massTransit[Tx any](ctx context.Context, app *service.Service[Tx], url string, handlers map[string]yekbar.Handler[Tx]) {
@@ -55,7 +55,7 @@ func massTransit[Tx any](ctx context.Context, app *service.Service[Tx], url stri
 		Scope:       yekbar.ScopeGlobal,
 		Type:        handledType,
 		Fingerprint: yekbar.JSONFingerprint(resent...),
-	}, worker.Config{})
+	})
 }
 
 func s3[Tx any](ctx context.Context, app *service.Service[Tx], url string, handler yekbar.Handler[Tx]) {
@@ -67,7 +67,7 @@ func s3[Tx any](ctx context.Context, app *service.Service[Tx], url string, handl
 		Type:        yekbar.FromJSON("Records.0.eventName"),
 		Fingerprint: yekbar.JSONFingerprint("Records.0.eventTime", "Records.0.responseElements"),
 		Ignore:      isTest,
-	}, worker.Config{})
+	})
 }
 
 func debezium[Tx any](ctx context.Context, app *service.Service[Tx], url string, handler yekbar.Handler[Tx]) {

@@ -5,7 +5,6 @@ import (
 
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/brokerpage"
@@ -31,6 +30,6 @@ func TestTheManualsPublisher(t *testing.T) {
 	source := app.Source(sqlbroker.NewSource(ctx, queues, sqlbroker.SourceConfig{Queue: "orders"}))
 
 	publisher := app.Publisher(sqlbroker.NewPublisher(queues, sqlbroker.PublisherConfig{}))
-	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})
+	box := app.Outbox(publisher)
 	s.RoundTrip(box, source, "orders")
 }

@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar/broker/sqsbroker"
-	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/test/harness/brokerpage"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -33,6 +32,6 @@ func TestTheManualsPublisher(t *testing.T) {
 	source := service.OpenSource(ctx, app, sqsbroker.OpenSource, publisherURL)
 
 	publisher := service.OpenPublisher(ctx, app, sqsbroker.OpenPublisher, publisherURL)
-	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})
+	box := app.Outbox(publisher)
 	s.RoundTrip(box, source, name)
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/test/harness/brokerpage"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -45,6 +44,6 @@ func TestTheManualsPublisher(t *testing.T) {
 	app.Serve(&http.Server{Addr: address, Handler: mux, ReadTimeout: 10 * time.Second})
 
 	publisher := service.OpenPublisher(ctx, app, webhook.OpenPublisher, publisherURL)
-	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})
+	box := app.Outbox(publisher)
 	s.RoundTrip(box, source, "orders")
 }

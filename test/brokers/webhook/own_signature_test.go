@@ -23,7 +23,6 @@ import (
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/brokerpage"
 	"github.com/yekbar-go/yekbar/webhook"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 // fromSlack is the recipe of docs/brokers/webhooks.md.
@@ -83,7 +82,7 @@ func TestTheManualsOwnSignature(t *testing.T) {
 	mux.Handle("/hooks/slack", fromSlack(secret, source))
 
 	config := yekbar.Config{ID: yekbar.FromJSON("event_id").ID, Timeout: 1500 * time.Millisecond}
-	app.Consume("slack", source, handleEvent, config, worker.Config{})
+	app.Consume("slack", source, handleEvent, config)
 
 	server := httptest.NewServer(mux)
 	defer server.Close()

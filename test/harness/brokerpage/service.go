@@ -68,7 +68,7 @@ func (s *Service) RoundTrip(box *outbox.Outbox[pgx.Tx], source broker.Source, to
 	s.t.Helper()
 	app := s.App
 	config := yekbar.Config{ID: yekbar.FromJSON("event_id").ID}
-	app.Consume("inventory", source, yekbar.JSON(takeStock), config, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(takeStock), config)
 
 	o := order{EventID: "order-1", SKU: "tea", Units: 2}
 	for range 2 {
@@ -83,7 +83,7 @@ func (s *Service) TwoTopics(box *outbox.Outbox[pgx.Tx], source broker.Source, fi
 	s.t.Helper()
 	app := s.App
 	config := yekbar.Config{Scope: yekbar.ScopeTopic}
-	app.Consume("inventory", source, yekbar.JSON(takeStock), config, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(takeStock), config)
 
 	for _, topic := range []string{first, first, second} {
 		m := &yekbar.Message{Topic: topic, ID: "17", Payload: []byte(`{"sku": "tea", "units": 2}`)}

@@ -9,7 +9,7 @@
 //	page := manual.Open(t, "docs/consume/retries.md")
 //	shop := manual.NewShop(t, page)
 //	app, source := shop.Service()
-//	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
+//	app.Consume("inventory", source, yekbar.JSON(takeStock))
 //	shop.Start(app)
 //	page.Run("go run ./send")
 //	page.Shows("the message failed", shop.Log)

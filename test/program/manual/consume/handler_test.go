@@ -17,7 +17,6 @@ import (
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 func archive(ctx context.Context, tx pgx.Tx, m *yekbar.Message) error {
@@ -49,9 +48,9 @@ func TestHandler(t *testing.T) {
 	natsURL := shop.NATS.URL()
 
 	app, source := shop.Service()
-	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(takeStock))
 	copies := service.OpenSource(ctx, app, natsbroker.OpenSource, natsURL+"/ORDERS/archive?ensure=true")
-	app.Consume("archive", copies, archive, yekbar.Config{}, worker.Config{})
+	app.Consume("archive", copies, archive)
 	stop := shop.Start(app)
 	page.Run("go run ./send")
 	page.Await("psql")
@@ -69,7 +68,7 @@ func TestHandler(t *testing.T) {
 		"order.cancelled": yekbar.JSON(returnStock),
 		"":                yekbar.Ignore[pgx.Tx], // all other types
 	})
-	app.Consume("inventory", source, handler, yekbar.Config{}, worker.Config{})
+	app.Consume("inventory", source, handler)
 	stop = shop.Start(app)
 	shop.Publish(
 		typedMessage("placed", "order.placed", `{"sku": "tea", "units": 10}`),
@@ -84,7 +83,7 @@ func TestHandler(t *testing.T) {
 
 	app, source = shop.Service()
 	config := yekbar.Config{Timeout: time.Minute}
-	app.Consume("inventory", source, yekbar.JSON(takeStock), config, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(takeStock), config)
 	stop = shop.Start(app)
 	shop.Send("order-4", twoTeas)
 	shop.AwaitNumber(teaUnits, 86)
@@ -110,7 +109,7 @@ func tryATimeoutForOneType(t *testing.T, shop *manual.Shop) {
 		"order.placed":  within(2*time.Second, yekbar.JSON(takeStock)),
 		"stock.recount": yekbar.JSON(recount), // may take the whole minute
 	})
-	app.Consume("inventory", source, handler, yekbar.Config{Timeout: time.Minute}, worker.Config{})
+	app.Consume("inventory", source, handler, yekbar.Config{Timeout: time.Minute})
 	shop.Start(app)
 
 	shop.Publish(typedMessage("slow-order", "order.placed", twoTeas), typedMessage("recount", "stock.recount", twoTeas))

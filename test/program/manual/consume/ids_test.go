@@ -13,7 +13,6 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 func hashOfPayload(m *yekbar.Message) (source, id string, err error) {
@@ -33,7 +32,7 @@ func TestIDs(t *testing.T) {
 
 	app, source := shop.Service()
 	config := yekbar.Config{ID: yekbar.FromJSON("event.id").ID}
-	app.Consume("inventory", source, yekbar.JSON(takeStock), config, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(takeStock), config)
 	shop.Start(app)
 
 	page.Run("go run ./send")

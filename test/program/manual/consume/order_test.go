@@ -14,7 +14,7 @@ import (
 )
 
 func consumeByKey(app App, source broker.Source) {
-	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{Order: worker.ByKey})
+	app.Consume("inventory", source, yekbar.JSON(takeStock), worker.Config{Order: worker.ByKey})
 }
 
 func TestOrder(t *testing.T) {

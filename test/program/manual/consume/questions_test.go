@@ -39,7 +39,7 @@ func TestACacheIsClearedAfterCommit(t *testing.T) {
 	do := effect.DoJSON(func(ctx context.Context, _ *effect.Call, o Order) (struct{}, error) {
 		return struct{}{}, clearCache(ctx, o.SKU)
 	})
-	clears := app.Effect("clear-cache", do, nil, effect.Config{Repeat: effect.Forever}, worker.Config{})
+	clears := app.Effect("clear-cache", do, nil, effect.Config{Repeat: effect.Forever})
 
 	takeAndClear := func(ctx context.Context, tx pgx.Tx, m *yekbar.Message, o Order) error {
 		if err := takeStock(ctx, tx, m, o); err != nil {
@@ -47,7 +47,7 @@ func TestACacheIsClearedAfterCommit(t *testing.T) {
 		}
 		return clears.PlanJSON(ctx, tx, "", o) // "" derives the effect's ID from the message
 	}
-	app.Consume("inventory", source, yekbar.JSON(takeAndClear), yekbar.Config{}, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(takeAndClear))
 	shop.Start(app)
 
 	shop.Send("order-2", twoTeas)
@@ -74,7 +74,7 @@ func TestATickerLimitsTheRate(t *testing.T) {
 			return ctx.Err()
 		}
 	}
-	app.Consume("inventory", source, yekbar.JSON(paced), yekbar.Config{}, worker.Config{Concurrency: 2})
+	app.Consume("inventory", source, yekbar.JSON(paced), worker.Config{Concurrency: 2})
 	shop.Start(app)
 
 	shop.AwaitNumber(teaUnits, 20)
@@ -121,7 +121,7 @@ func TestAnOperatorsWorkFromGo(t *testing.T) {
 	shop := manual.NewShop(t, manual.Open(t, "docs/consume/questions.md"))
 	ctx, store := t.Context(), shop.Store
 	app, source := shop.Service()
-	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{MaxAttempts: 1})
+	app.Consume("inventory", source, yekbar.JSON(takeStock), worker.Config{MaxAttempts: 1})
 	shop.Start(app)
 	shop.Send("order-7", `{"sku": "coffee", "units": 2}`)
 	shop.AwaitNumber(countClaims("order-7", "dead"), 1)
@@ -172,7 +172,7 @@ func TestMessagesWaitForLateData(t *testing.T) {
 		return takeStock(ctx, tx, m, o)
 	}
 	patient := worker.Config{MaxAttempts: 1440}
-	app.Consume("inventory", source, yekbar.JSON(takeWhenPriced), yekbar.Config{}, patient)
+	app.Consume("inventory", source, yekbar.JSON(takeWhenPriced), patient)
 
 	for i := range orders {
 		shop.Send(fmt.Sprint("late-", i), twoTeas)
@@ -186,8 +186,8 @@ func TestOneServiceReadsTwoKindsOfBroker(t *testing.T) {
 	shop := manual.NewShop(t, manual.Open(t, "docs/consume/questions.md"))
 	app, source := shop.Service()
 	other := membroker.New(membroker.Config{})
-	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
-	app.Consume("partner-inventory", other.Source("orders"), yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(takeStock))
+	app.Consume("partner-inventory", other.Source("orders"), yekbar.JSON(takeStock))
 	shop.Start(app)
 
 	shop.Send("order-1", twoTeas)

@@ -123,8 +123,8 @@ func TestTheLastAttemptRefusesTheOrder(t *testing.T) {
 		published <- m
 		return nil
 	}}
-	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})
-	app.Consume("inventory", source, takeOrGiveUp(box), yekbar.Config{}, worker.Config{
+	box := app.Outbox(publisher)
+	app.Consume("inventory", source, takeOrGiveUp(box), worker.Config{
 		MaxAttempts: 3,
 		Backoff:     yekbar.Backoff{Min: 10 * time.Millisecond},
 	})

@@ -30,7 +30,7 @@ func TestRetries(t *testing.T) {
 	takeStock := takeValidStock
 
 	app, source := shop.Service()
-	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{
+	app.Consume("inventory", source, yekbar.JSON(takeStock), worker.Config{
 		MaxAttempts: 2,
 		Backoff:     yekbar.Backoff{Min: 10 * time.Minute, Max: time.Hour},
 	})

@@ -42,10 +42,10 @@ func TestTenants(t *testing.T) {
 
 	app, source := shop.Service()
 	config := yekbar.Config{Tenant: yekbar.FromJSON("shop_id")}
-	app.Consume("inventory", source, yekbar.JSON(takeStock), config, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(takeStock), config)
 	notices := app.Effect("notices", notifyShop, nil, effect.Config{
 		Consumer: yekbar.Config{Tenant: yekbar.FromJSON("shop_id")},
-	}, worker.Config{})
+	})
 	shop.Start(app)
 
 	shop.Send("order-2", `{"shop_id": "acme", "sku": "coffee", "units": 2}`)
@@ -61,11 +61,11 @@ func TestTenants(t *testing.T) {
 }
 
 func tenantService(ctx context.Context, tenant string, store *pgxstore.Store, natsURL string) *service.Service[pgx.Tx] {
-	app := service.New(store, service.Config{})
+	app := service.New(store)
 	name := "inventory-" + tenant
 	url := natsURL + "/TENANTS/" + name + "?ensure=true&stream_subjects=tenants.*&subjects=tenants." + tenant
 	source := service.OpenSource(ctx, app, natsbroker.OpenSource, url)
-	app.Consume(name, source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
+	app.Consume(name, source, yekbar.JSON(takeStock))
 	return app
 }
 

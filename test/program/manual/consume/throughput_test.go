@@ -10,7 +10,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
@@ -36,15 +35,6 @@ func archiveAll(ctx context.Context, tx pgx.Tx, messages []*yekbar.Message) erro
 	return err
 }
 
-func consumeInBulk(app App, store *pgxstore.Store, source broker.Source) error {
-	consumer, err := yekbar.NewBatchConsumer("archive", store, archiveAll, yekbar.Config{})
-	if err != nil {
-		return err
-	}
-	app.Worker(source, consumer, worker.Config{Batch: 100})
-	return nil
-}
-
 func TestThroughput(t *testing.T) {
 	t.Parallel()
 	page := manual.Open(t, "docs/consume/throughput.md")
@@ -57,7 +47,7 @@ func TestThroughput(t *testing.T) {
 	}
 
 	app, source := shop.Service()
-	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{
+	app.Consume("inventory", source, yekbar.JSON(takeStock), worker.Config{
 		Concurrency: 32,
 	})
 	sendTenTwice("single-")
@@ -66,11 +56,11 @@ func TestThroughput(t *testing.T) {
 	stop()
 
 	app, source = shop.Service()
-	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{
+	app.Consume("inventory", source, yekbar.JSON(takeStock), worker.Config{
 		Batch: worker.Adaptive,
 	})
-	copies := app.Source(natsbroker.OpenSource(t.Context(), shop.NATS.URL()+"/ORDERS/archive?ensure=true"))
-	must.Succeed(t, consumeInBulk(app, shop.Store, copies))
+	source = app.Source(natsbroker.OpenSource(t.Context(), shop.NATS.URL()+"/ORDERS/archive?ensure=true"))
+	app.ConsumeBatches("archive", source, archiveAll)
 	sendTenTwice("shared-")
 	shop.Start(app)
 	page.Shows("consuming", shop.Log)
@@ -87,7 +77,7 @@ func TestAllMessagesChangeOneRow(t *testing.T) {
 	}
 
 	app, source := shop.Service()
-	app.Consume("inventory", source, yekbar.JSON(queueStock), yekbar.Config{}, worker.Config{
+	app.Consume("inventory", source, yekbar.JSON(queueStock), worker.Config{
 		Batch: worker.Adaptive,
 	})
 	shop.Start(app)

@@ -9,7 +9,6 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 // A Count says how many units are on the shelf. A later count has a higher version.
@@ -61,7 +60,7 @@ func TestVersions(t *testing.T) {
 
 	app, source := shop.Service()
 	config := yekbar.Config{Entity: yekbar.EntityFromJSON("sku", "version")}
-	app.Consume("inventory", source, yekbar.JSON(saveCount), config, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(saveCount), config)
 	shop.Start(app)
 
 	page.Run("go run ./send count-8")

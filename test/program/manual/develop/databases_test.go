@@ -20,7 +20,6 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 func TestOpeningAStore(t *testing.T) {
@@ -138,7 +137,7 @@ func TestRepositoriesAndThePool(t *testing.T) {
 	handler := yekbar.JSON(func(ctx context.Context, _ pgx.Tx, _ *yekbar.Message, o Order) error {
 		return shelf.Take(ctx, o)
 	})
-	app.Consume("inventory", source, handler, yekbar.Config{}, worker.Config{})
+	app.Consume("inventory", source, handler)
 
 	shop.Start(app)
 	shop.Send("order-1", twoTeas)

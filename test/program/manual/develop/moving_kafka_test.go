@@ -14,7 +14,6 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
@@ -40,7 +39,7 @@ func TestMovingKafka(t *testing.T) {
 	sourceURL := "kafka://" + address + "/orders/billing?start_time=2026-02-03T04:05:06Z"
 
 	publisher := service.OpenPublisher(ctx, app, kafkabroker.OpenPublisher, publisherURL)
-	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})
+	box := app.Outbox(publisher)
 
 	handler := yekbar.JSON(func(ctx context.Context, tx pgx.Tx, m *yekbar.Message, o Order) error {
 		if _, err := tx.Exec(ctx, `INSERT INTO invoices VALUES ($1, $2)`, o.SKU, o.Units); err != nil {

@@ -26,7 +26,7 @@ func TestChangeAConsumer(t *testing.T) {
 		app := service.New(shop.Store, service.Config{Logger: shop.Log.Logger()})
 		address := strings.Replace(shop.SourceURL(), "/inventory", "/warehouse", 1)
 		source := service.OpenSource(t.Context(), app, natsbroker.OpenSource, address)
-		app.Consume("warehouse", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
+		app.Consume("warehouse", source, yekbar.JSON(takeStock))
 		return app
 	}
 	var refusal strings.Builder
@@ -36,7 +36,7 @@ func TestChangeAConsumer(t *testing.T) {
 	page.Shows("seems to replace", &refusal)
 
 	app, source := shop.Service()
-	app.Consume("warehouse", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{
+	app.Consume("warehouse", source, yekbar.JSON(takeStock), worker.Config{
 		FormerNames: []string{"inventory"},
 	})
 	stop := shop.Start(app)

@@ -45,7 +45,7 @@ func TestChangeIDs(t *testing.T) {
 	app.Check(err) // Run returns the error, and starts nothing
 	handler := withOldKey(old, yekbar.JSON(takeStock))
 
-	app.Consume("inventory", source, handler, oldConfig, worker.Config{})
+	app.Consume("inventory", source, handler, oldConfig)
 	stop = shop.Start(app)
 	shop.Send("order-2", twoTeas)
 	shop.AwaitNumber(teaInStock, 96)

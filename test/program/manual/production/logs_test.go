@@ -18,7 +18,6 @@ import (
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 func TestLogs(t *testing.T) {
@@ -117,7 +116,7 @@ func TestAnObserverWorksBesideOpenTelemetry(t *testing.T) {
 func wantReports(t *testing.T, page *manual.Page, shop *manual.Shop, app *service.Service[pgx.Tx]) {
 	t.Helper()
 	source := service.OpenSource(t.Context(), app, natsbroker.OpenSource, shop.SourceURL())
-	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(takeStock))
 	stop := shop.Start(app)
 	defer stop()
 

@@ -15,7 +15,6 @@ import (
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 func TestMain(m *testing.M) { os.Exit(servers.Main(m)) }
@@ -47,7 +46,7 @@ func takeStock(ctx context.Context, tx pgx.Tx, _ *yekbar.Message, o Order) error
 // startQuickstart runs the quickstart's consumer, and waits until it has applied order-1.
 func startQuickstart(shop *manual.Shop) (stop func()) {
 	app, source := shop.Service()
-	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(takeStock))
 	stop = shop.Start(app)
 	shop.Send("order-1", twoTeas)
 	shop.AwaitNumber(teaInStock, 98)

@@ -11,7 +11,6 @@ import (
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 // The tests of package commands give the printed files to goose itself.
@@ -54,7 +53,7 @@ func wantRefusalWithoutTables(t *testing.T, page *manual.Page) {
 	shop := manual.NewShop(t, page)
 	shop.Exec(`DROP SCHEMA yekbar CASCADE`)
 	app, source := shop.Service()
-	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(takeStock))
 
 	err := app.Run(t.Context())
 	if !errors.Is(err, yekbar.ErrSchema) {

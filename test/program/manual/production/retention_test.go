@@ -6,7 +6,6 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 func TestRetention(t *testing.T) {
@@ -17,7 +16,7 @@ func TestRetention(t *testing.T) {
 	app, source := shop.Service()
 	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{
 		Retention: 14 * 24 * time.Hour,
-	}, worker.Config{})
+	})
 	stop := shop.Start(app)
 	shop.Send("order-1", twoTeas)
 	shop.AwaitNumber(teaInStock, 98)

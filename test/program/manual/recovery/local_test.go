@@ -6,7 +6,6 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 func TestLocalWork(t *testing.T) {
@@ -35,13 +34,13 @@ func TestLocalWork(t *testing.T) {
 
 	otherBranch := yekbar.Config{Scope: yekbar.ScopeTopic}
 	app, source := shop.Service()
-	app.Consume("inventory", source, yekbar.JSON(takeStock), otherBranch, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(takeStock), otherBranch)
 	runRefused(t, shop, app)
 	page.Shows("the service has stopped", shop.Log)
 	page.Run("yekbar consumers confirm")
 
 	app, source = shop.Service()
-	app.Consume("inventory", source, yekbar.JSON(takeStock), otherBranch, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(takeStock), otherBranch)
 	shop.Start(app)
 	shop.Send("order-3", tea(1))
 	shop.AwaitNumber(teaInStock, 90)

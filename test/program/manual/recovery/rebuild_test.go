@@ -74,7 +74,7 @@ func followRebuild(t *testing.T, rebuild func(context.Context, *service.Service[
 
 	withReports := func() *service.Service[pgx.Tx] {
 		app, source := shop.Service()
-		app.Consume("reports", source, yekbar.JSON(addDepositsTwice), yekbar.Config{}, worker.Config{})
+		app.Consume("reports", source, yekbar.JSON(addDepositsTwice))
 		return app
 	}
 	stop := shop.Start(withReports())
@@ -111,7 +111,7 @@ func TestARebuildWithoutOrderIsNoticed(t *testing.T) {
 	t.Parallel()
 	page, _ := followRebuild(t, func(ctx context.Context, app *service.Service[pgx.Tx], brokerURL string) {
 		history := service.OpenSource(ctx, app, natsbroker.OpenSource, brokerURL+"/ORDERS/reports-2?ensure=true")
-		app.Consume("reports-2", history, yekbar.JSON(addToReport), yekbar.Config{}, worker.Config{})
+		app.Consume("reports-2", history, yekbar.JSON(addToReport))
 	})
 
 	// The second column counts the accounts with another lowest balance.

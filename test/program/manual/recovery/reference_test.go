@@ -13,7 +13,6 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
-	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -123,11 +122,11 @@ func TestAForgottenMessageCantChangeItsCharge(t *testing.T) {
 	t.Parallel()
 	i := newIncident(t, reference)
 	app, source := i.Service()
-	charges := app.Effect("charge-card", i.charge, nil, effect.Config{}, worker.Config{})
+	charges := app.Effect("charge-card", i.charge, nil)
 	handle := func(ctx context.Context, tx pgx.Tx, m *yekbar.Message) error {
 		return charges.Plan(ctx, tx, &yekbar.Message{Payload: m.Payload})
 	}
-	app.Consume("inventory", source, handle, yekbar.Config{}, worker.Config{MaxAttempts: 1})
+	app.Consume("inventory", source, handle, worker.Config{MaxAttempts: 1})
 	i.Start(app)
 	i.send("order-1", "900")
 	awaitSavedPosition(i.Shop, 2)

@@ -12,7 +12,6 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/kafkabroker"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
-	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
@@ -31,13 +30,13 @@ func copyOrder(ctx context.Context, tx pgx.Tx, _ *yekbar.Message, o Order) error
 func copyFromNATS(ctx context.Context, app *service.Service[pgx.Tx], brokerURL string) {
 	again := service.OpenSource(ctx, app, natsbroker.OpenSource,
 		brokerURL+"/ORDERS/inventory-copy-1?ensure=true")
-	app.Consume("inventory-copy-1", again, yekbar.JSON(copyOrder), yekbar.Config{}, worker.Config{})
+	app.Consume("inventory-copy-1", again, yekbar.JSON(copyOrder))
 }
 
 func copyFromKafka(ctx context.Context, app *service.Service[pgx.Tx], brokerURL string) {
 	again := service.OpenSource(ctx, app, kafkabroker.OpenSource,
 		brokerURL+"/orders/inventory-copy-1?start=earliest")
-	app.Consume("inventory-copy-1", again, yekbar.JSON(copyOrder), yekbar.Config{}, worker.Config{})
+	app.Consume("inventory-copy-1", again, yekbar.JSON(copyOrder))
 }
 
 func TestRepairFromTheBrokerOnNATS(t *testing.T) {
@@ -93,7 +92,7 @@ func newIncident(t *testing.T, page string) *incident {
 // newService has no relay, so that the outbox keeps all its messages for the test.
 func (i *incident) newService(consumer string) *service.Service[pgx.Tx] {
 	app := service.New(i.Store, service.Config{Logger: i.Log.Logger()})
-	charges := app.Effect("charge-card", i.charge, nil, effect.Config{}, worker.Config{})
+	charges := app.Effect("charge-card", i.charge, nil)
 	box := app.OutboxWithoutRelay(outbox.Config{Source: "/inventory"})
 
 	handle := func(ctx context.Context, tx pgx.Tx, m *yekbar.Message, o Order) error {

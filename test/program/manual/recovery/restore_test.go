@@ -7,7 +7,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -69,14 +68,14 @@ func TestRestore(t *testing.T) {
 func chargingService(shop *manual.Shop, cards *provider) *service.Service[pgx.Tx] {
 	app, source := shop.Service()
 	oneByOne := worker.Config{Concurrency: 1} // for lists in a fixed order
-	charges := app.Effect("charge-card", cards.charge, nil, effect.Config{}, oneByOne)
+	charges := app.Effect("charge-card", cards.charge, nil, oneByOne)
 	handle := func(ctx context.Context, tx pgx.Tx, m *yekbar.Message, o Order) error {
 		if err := takeStock(ctx, tx, m, o); err != nil {
 			return err
 		}
 		return charges.Plan(ctx, tx, &yekbar.Message{ID: m.ID, Payload: []byte(m.ID)})
 	}
-	app.Consume("inventory", source, yekbar.JSON(handle), yekbar.Config{}, oneByOne)
+	app.Consume("inventory", source, yekbar.JSON(handle), oneByOne)
 	return app
 }
 

@@ -7,7 +7,6 @@ import (
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 // The page's queries run in test/program/examples.
@@ -19,7 +18,7 @@ func TestScaleToZero(t *testing.T) {
 
 	app := service.New(store, service.Config{ScalesToZero: true})
 	source := service.OpenSource(t.Context(), app, natsbroker.OpenSource, shop.SourceURL())
-	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(takeStock))
 	stop := shop.Start(app)
 	shop.Send("order-1", tea(2))
 	shop.AwaitNumber(teaInStock, 98)

@@ -41,7 +41,7 @@ func TestScaling(t *testing.T) {
 		t.Cleanup(pool.Close)
 		app := service.New(pgxstore.New(pool, pgxstore.Config{}), service.Config{Logger: shop.Log.Logger()})
 		source := service.OpenSource(t.Context(), app, natsbroker.OpenSource, shop.SourceURL())
-		app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{
+		app.Consume("inventory", source, yekbar.JSON(takeStock), worker.Config{
 			Concurrency: 32,
 		})
 		return shop.Start(app)

@@ -83,14 +83,14 @@ func (w *wallet) newService() (*service.Service[pgx.Tx], repair) {
 	store := pgxstore.New(pool, pgxstore.Config{})
 
 	app := service.New(store, service.Config{Logger: w.Log.Logger()})
-	box := app.Outbox(&push.Publisher{Send: w.publish}, outbox.Config{}, outbox.RelayConfig{})
+	box := app.Outbox(&push.Publisher{Send: w.publish})
 
 	// Without Repeat, an unclear call is unknown. The timeout is long, because the test holds calls.
 	bank := effect.HTTP{URL: w.bank.url}
 	config := effect.Config{Timeout: 10 * time.Minute}
 	payouts := app.Effect("payout", bank.Do, effect.ThenJSON(storePayout(box)), config, worker.Config{Concurrency: callsAtOnce})
 
-	refunds := app.Effect("refund-fee", bank.Do, effect.ThenJSON(storeRefund), config, worker.Config{})
+	refunds := app.Effect("refund-fee", bank.Do, effect.ThenJSON(storeRefund), config)
 
 	must.Succeed(w.t, app.Err())
 	return app, repair{pool, store, payouts, refunds, box}
@@ -106,7 +106,7 @@ func (w *wallet) newRepair() repair {
 func (w *wallet) deploy(feeOf func(cents int64) int64) (stop func()) {
 	app, parts := w.newService()
 	source := service.OpenSource(w.t.Context(), app, natsbroker.OpenSource, w.SourceURL())
-	app.Consume("wallet", source, withdraw(parts.payouts, parts.box, feeOf), yekbar.Config{}, worker.Config{})
+	app.Consume("wallet", source, withdraw(parts.payouts, parts.box, feeOf))
 	return w.Start(app)
 }
 

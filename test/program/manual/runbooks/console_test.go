@@ -16,7 +16,6 @@ import (
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 // serveConsole lets the people on call sign in. passwords has a long, random password for each name.
@@ -60,7 +59,7 @@ func TestConsole(t *testing.T) {
 	behindProxy.Stop()
 
 	app, source := shop.Service()
-	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(takeStock))
 	serveConsole(app, "127.0.0.1:0", map[string]string{"ada": "secret", "unset": ""})
 	shop.Start(app)
 

@@ -15,7 +15,7 @@ func TestErase(t *testing.T) {
 	page := manual.Open(t, "docs/runbooks/erase.md")
 	shop := manual.NewShop(t, page)
 	app, source := shop.Service()
-	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{
+	app.Consume("inventory", source, yekbar.JSON(takeStock), worker.Config{
 		ExpireDead:   180 * 24 * time.Hour,
 		ExpireCopies: 90 * 24 * time.Hour,
 	})

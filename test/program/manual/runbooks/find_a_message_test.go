@@ -33,14 +33,14 @@ func TestFindAMessage(t *testing.T) {
 	shop.Store = store
 	app, source := shop.Service()
 	call := func(context.Context, *effect.Call) ([]byte, error) { return nil, nil }
-	charges := app.Effect("charge-card", call, nil, effect.Config{}, worker.Config{})
+	charges := app.Effect("charge-card", call, nil)
 	planCharge := func(ctx context.Context, tx pgx.Tx, m *yekbar.Message, o Order) error {
 		if err := takeStock(ctx, tx, m, o); err != nil {
 			return err
 		}
 		return charges.PlanJSON(ctx, tx, "", o)
 	}
-	app.Consume("inventory", source, yekbar.JSON(planCharge), yekbar.Config{}, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(planCharge))
 	shop.Start(app)
 	shop.Send("order-9", oneTea)
 	page.Await("yekbar find order-9")

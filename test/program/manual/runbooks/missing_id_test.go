@@ -9,7 +9,6 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 func TestADeadLetterGetsItsMissingID(t *testing.T) {
@@ -18,7 +17,7 @@ func TestADeadLetterGetsItsMissingID(t *testing.T) {
 	shop := manual.NewShop(t, page)
 	app, source := shop.Service()
 	config := yekbar.Config{ID: yekbar.FromJSON("event_id").ID}
-	app.Consume("inventory", source, yekbar.JSON(takeStock), config, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(takeStock), config)
 	shop.Start(app)
 
 	shop.Send("", `{"sku": "tea", "units": 2}`)

@@ -25,7 +25,7 @@ func TestOutbox(t *testing.T) {
 
 	app := service.New(shop.Store, service.Config{Logger: shop.Log.Logger()})
 	publisher := service.OpenPublisher(ctx, app, natsbroker.OpenPublisher, shop.NATS.URL())
-	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{MaxAttempts: 3, Backoff: noDelay})
+	box := app.Outbox(publisher, outbox.RelayConfig{MaxAttempts: 3, Backoff: noDelay})
 	add := func(id, topic string) {
 		must.Succeed(t, pgx.BeginFunc(ctx, shop.Pool, func(tx pgx.Tx) error {
 			return box.Add(ctx, tx, &yekbar.Message{ID: id, Topic: topic, Payload: []byte(oneTea)})

@@ -59,7 +59,7 @@ func takeStock(ctx context.Context, tx pgx.Tx, _ *yekbar.Message, o Order) error
 func startInventory(shop *manual.Shop, config worker.Config) (w *worker.Worker, stop func()) {
 	config.Release = release
 	app, source := shop.Service()
-	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, config)
+	app.Consume("inventory", source, yekbar.JSON(takeStock), config)
 	return app.Workers()[0], shop.Start(app)
 }
 

@@ -26,7 +26,7 @@ func TestUnhealthy(t *testing.T) {
 	shop := manual.NewShopIn(t, page, database.URL())
 
 	app, source := shop.Service()
-	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{Release: release})
+	app.Consume("inventory", source, yekbar.JSON(takeStock), worker.Config{Release: release})
 	app.ServeProbes(&http.Server{Addr: "127.0.0.1:0"})
 	stop := shop.Start(app)
 	page.Replace("localhost:8081", awaitLogged(t, shop, `listening address=(\S+)`))
@@ -59,7 +59,7 @@ func TestUnhealthy(t *testing.T) {
 		return errors.New("take stock: no warehouse is configured")
 	}
 	app, source = shop.Service()
-	app.Consume("inventory", source, broken, yekbar.Config{}, worker.Config{Release: "v1.43.0"})
+	app.Consume("inventory", source, broken, worker.Config{Release: "v1.43.0"})
 	send(7, 30)
 	stop = shop.Start(app)
 	page.Shows("every message", shop.Log)

@@ -13,7 +13,6 @@ import (
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 func TestUnknownCalls(t *testing.T) {
@@ -39,7 +38,7 @@ func TestUnknownCalls(t *testing.T) {
 	}
 	app := service.New(shop.Store, service.Config{Logger: shop.Log.Logger(), Release: release})
 	destination := effect.HTTP{URL: provider.URL}
-	charges := app.Effect("charge-card", destination.Do, paid, effect.Config{}, worker.Config{})
+	charges := app.Effect("charge-card", destination.Do, paid)
 	shop.Start(app)
 	for i, order := range []string{"order-1017", "order-1018"} {
 		must.Succeed(t, pgx.BeginFunc(t.Context(), shop.Pool, func(tx pgx.Tx) error {

@@ -19,7 +19,6 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 const (
@@ -132,8 +131,8 @@ func TestEffects(t *testing.T) {
 		Repeat: 23 * time.Hour, // only if your provider remembers idempotency keys for longer
 		Rate:   50,             // calls per second, in all processes together
 	}
-	charges := app.Effect("charge-card", provider.Do, effect.ThenJSON(storePayment), config, worker.Config{})
-	app.Consume("inventory", source, sell(charges), yekbar.Config{}, worker.Config{})
+	charges := app.Effect("charge-card", provider.Do, effect.ThenJSON(storePayment), config)
+	app.Consume("inventory", source, sell(charges))
 
 	shop.Start(app)
 	page.Run("go run ./send")
@@ -171,8 +170,8 @@ func TestEffectsWithAsk(t *testing.T) {
 	config := effect.Config{Ask: search{provider}.ask, Rate: 50}
 
 	config.Timeout = 3 * time.Second // the worker asks after twice this time
-	charges := app.Effect("charge-card", provider.Do, effect.ThenJSON(storePayment), config, worker.Config{})
-	app.Consume("inventory", source, sell(charges), yekbar.Config{}, worker.Config{})
+	charges := app.Effect("charge-card", provider.Do, effect.ThenJSON(storePayment), config)
+	app.Consume("inventory", source, sell(charges))
 	shop.Start(app)
 	shop.Send("order-1", purchase("A1", "lost-response"))
 	shop.Send("order-2", purchase("A2", "lost-request"))
@@ -198,8 +197,8 @@ func TestEffectsWithoutRepeatOrAsk(t *testing.T) {
 	app, source := shop.Service()
 	stub := &providerStub{}
 	provider := effect.HTTP{URL: stub.start(t), Header: http.Header{"Authorization": {"Bearer " + apiKey}}}
-	charges := app.Effect("charge-card", provider.Do, effect.ThenJSON(storePayment), effect.Config{}, worker.Config{})
-	app.Consume("inventory", source, sell(charges), yekbar.Config{}, worker.Config{})
+	charges := app.Effect("charge-card", provider.Do, effect.ThenJSON(storePayment))
+	app.Consume("inventory", source, sell(charges))
 	shop.Start(app)
 
 	shop.Send("order-1", purchase("A1", "expired"))

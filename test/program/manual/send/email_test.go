@@ -17,7 +17,6 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 // Receipt is an order with the customer's address.
@@ -56,7 +55,7 @@ func TestEmail(t *testing.T) {
 	}
 	server.Encryption = effect.NoTLS
 
-	receipts := app.Effect("send-receipt", sendReceipt(server), nil, effect.Config{}, worker.Config{})
+	receipts := app.Effect("send-receipt", sendReceipt(server), nil)
 
 	handle := func(ctx context.Context, tx pgx.Tx, m *yekbar.Message, r Receipt) error {
 		if err := takeStock(ctx, tx, m, r.Order); err != nil {
@@ -64,7 +63,7 @@ func TestEmail(t *testing.T) {
 		}
 		return receipts.PlanJSON(ctx, tx, "", r)
 	}
-	app.Consume("inventory", source, yekbar.JSON(handle), yekbar.Config{}, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(handle))
 
 	shop.Start(app)
 	page.Run("go run ./send")

@@ -13,7 +13,6 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 func takeAndTell(box *outbox.Outbox[pgx.Tx]) yekbar.Handler[pgx.Tx] {
@@ -34,8 +33,8 @@ func TestOutbox(t *testing.T) {
 
 	to := natsURL + "/STOCK?ensure=true&stream_subjects=stock.>&stream_max_age=168h"
 	publisher := service.OpenPublisher(ctx, app, natsbroker.OpenPublisher, to)
-	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{Keep: time.Hour})
-	app.Consume("inventory", source, takeAndTell(box), yekbar.Config{}, worker.Config{})
+	box := app.Outbox(publisher, outbox.RelayConfig{Keep: time.Hour})
+	app.Consume("inventory", source, takeAndTell(box))
 
 	received := receiveStock(t, shop, app)
 	shop.Start(app)
@@ -75,7 +74,7 @@ func receiveStock(t *testing.T, shop *manual.Shop, app *service.Service[pgx.Tx])
 	app.Consume("shipping", source, func(_ context.Context, _ pgx.Tx, m *yekbar.Message) error {
 		_, err := fmt.Fprintln(received, m.Topic, string(m.Payload), m.Header.Get("warehouse"))
 		return err
-	}, yekbar.Config{Scope: yekbar.ScopeGlobal}, worker.Config{})
+	}, yekbar.Config{Scope: yekbar.ScopeGlobal})
 	return received
 }
 
@@ -84,7 +83,7 @@ func TestReplies(t *testing.T) {
 	shop := manual.NewShop(t, manual.Open(t, "docs/reference/outbox.md"))
 	app, source := shop.Service()
 	store := shop.Store
-	box := app.OutboxWithoutRelay(outbox.Config{})
+	box := app.OutboxWithoutRelay()
 
 	count := func(ctx context.Context, tx pgx.Tx, m *yekbar.Message) ([]byte, error) {
 		var units string
@@ -96,7 +95,7 @@ func TestReplies(t *testing.T) {
 	}
 	replier, err := outbox.NewReplier("counts", store, count, yekbar.Config{}, box, reply)
 	if app.Check(err) {
-		app.Worker(source, replier, worker.Config{})
+		app.Worker(source, replier)
 	}
 
 	shop.Start(app)

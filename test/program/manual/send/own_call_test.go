@@ -76,9 +76,9 @@ func TestOwnCall(t *testing.T) {
 
 	do := effect.DoJSON(cards{client}.charge)
 	config := effect.Config{Repeat: 23 * time.Hour, Rate: 20}
-	charges := app.Effect("charge-card", do, effect.ThenJSON(storePayment), config, worker.Config{})
+	charges := app.Effect("charge-card", do, effect.ThenJSON(storePayment), config)
 
-	app.Consume("inventory", source, sell(charges), yekbar.Config{}, worker.Config{})
+	app.Consume("inventory", source, sell(charges))
 	shop.Start(app)
 	shop.Send("order-1", purchase("A1", "good"))
 	shop.AwaitNumber(`SELECT count(*) FROM orders WHERE status = 'succeeded' AND payment = 'pi_1'`, 1)

@@ -18,7 +18,6 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 func copyCorrelationID(ctx context.Context, m *yekbar.Message) {
@@ -39,7 +38,7 @@ func TestQuestionsAboutTheOutbox(t *testing.T) {
 	receiveStock(t, shop, app)
 	config := outbox.Config{OnAdd: copyCorrelationID, MaxSize: 100}
 	box := app.Outbox(stockPublisher(t, shop, app), config, outbox.RelayConfig{Keep: time.Hour})
-	app.Consume("inventory", source, takeAndTell(box), yekbar.Config{}, worker.Config{})
+	app.Consume("inventory", source, takeAndTell(box))
 	shop.Start(app)
 
 	order := &yekbar.Message{Topic: "orders", ID: "order-1", Payload: []byte(`{"sku": "tea", "units": 2}`)}
@@ -84,7 +83,7 @@ func TestSecondCall(t *testing.T) {
 	provider := effect.HTTP{URL: stub.start(t), Header: http.Header{"Authorization": {"Bearer " + apiKey}}}
 	var config effect.Config
 
-	receipts := app.Effect("send-receipt", mailer.Do, nil, effect.Config{}, worker.Config{})
+	receipts := app.Effect("send-receipt", mailer.Do, nil)
 
 	then := func(ctx context.Context, tx pgx.Tx, call *effect.Call, c Charge, p Payment) error {
 		if err := storePayment(ctx, tx, call, c, p); err != nil {
@@ -95,9 +94,9 @@ func TestSecondCall(t *testing.T) {
 		}
 		return receipts.PlanJSON(ctx, tx, "", map[string]string{"order": c.Order, "payment": p.ID})
 	}
-	charges := app.Effect("charge-card", provider.Do, effect.ThenJSON(then), config, worker.Config{})
+	charges := app.Effect("charge-card", provider.Do, effect.ThenJSON(then), config)
 
-	app.Consume("inventory", source, sell(charges), yekbar.Config{}, worker.Config{})
+	app.Consume("inventory", source, sell(charges))
 	shop.Start(app)
 	shop.Send("order-1", purchase("A1", "good"))
 	awaitText(t, mailed, `{"order":"A1","payment":"pay_A1"}`)
@@ -113,7 +112,7 @@ func TestAPersonCancelsAPlannedCall(t *testing.T) {
 		_, err := called.Write(call.Payload)
 		return nil, err
 	}
-	charges := app.Effect("charge-card", charge, nil, effect.Config{}, worker.Config{})
+	charges := app.Effect("charge-card", charge, nil)
 	plan := func(order string) {
 		check(t, shop.Store.InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
 			return charges.PlanJSON(ctx, tx, order, order)

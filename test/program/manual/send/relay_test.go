@@ -11,7 +11,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
 	"github.com/yekbar-go/yekbar/outbox"
@@ -19,7 +18,6 @@ import (
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
 	"github.com/yekbar-go/yekbar/webhook"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 func TestRelayAsACommand(t *testing.T) {
@@ -28,9 +26,9 @@ func TestRelayAsACommand(t *testing.T) {
 	shop := manual.NewShop(t, page)
 	app, source := shop.Service()
 
-	box := app.OutboxWithoutRelay(outbox.Config{})
+	box := app.OutboxWithoutRelay()
 
-	app.Consume("inventory", source, takeAndTell(box), yekbar.Config{}, worker.Config{})
+	app.Consume("inventory", source, takeAndTell(box))
 	received := receiveStock(t, shop, app)
 	shop.Start(app)
 	shop.Send("order-1", `{"sku": "tea", "units": 2}`)
@@ -65,7 +63,7 @@ func TestRelayWithRoutes(t *testing.T) {
 	hookURL := server.URL + "/hooks/{topic}?secret=whsec_" + strings.Repeat("test", 10)
 
 	partner := service.OpenPublisher(ctx, app, webhook.OpenPublisher, hookURL)
-	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{
+	box := app.Outbox(publisher, outbox.RelayConfig{
 		Routes: []outbox.Route{{Pattern: "partner.>", To: partner}},
 	})
 
@@ -88,7 +86,7 @@ func TestRelayThatListens(t *testing.T) {
 	store := pgxstore.New(pool, pgxstore.Config{Announce: true})
 
 	// In every process that runs a relay. The command has the flag --listen.
-	app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{Listen: true})
+	app.Outbox(publisher, outbox.RelayConfig{Listen: true})
 
 	shop.Start(app)
 	box, err := outbox.New(store, outbox.Config{})

@@ -26,7 +26,7 @@ func TestConcepts(t *testing.T) {
 	page := manual.Open(t, "docs/start/concepts.md")
 	shop := manual.NewShop(t, page)
 	app, source := shop.Service()
-	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{Concurrency: 1})
+	app.Consume("inventory", source, yekbar.JSON(takeStock), worker.Config{Concurrency: 1})
 	shop.Start(app)
 
 	page.Run("go run ./send")

@@ -9,9 +9,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/effect"
-	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 // Bill is the payload of the message, of the call and of the outbox message.
@@ -28,9 +26,9 @@ type Answer struct {
 func addBilling(app *service.Service[pgx.Tx], source broker.Source, publisher broker.Publisher,
 	provider effect.HTTP) *yekbar.Consumer[pgx.Tx] {
 
-	box := app.Outbox(publisher, outbox.Config{}, outbox.RelayConfig{})
+	box := app.Outbox(publisher)
 	charges := app.Effect("charge-card", provider.Do, effect.ThenJSON(storeAnswer),
-		effect.Config{Repeat: 23 * time.Hour}, worker.Config{})
+		effect.Config{Repeat: 23 * time.Hour})
 
 	bill := func(ctx context.Context, tx pgx.Tx, _ *yekbar.Message, b Bill) error {
 		if _, err := tx.Exec(ctx, `INSERT INTO bills VALUES ($1, 'open')`, b.Order); err != nil {
@@ -41,7 +39,7 @@ func addBilling(app *service.Service[pgx.Tx], source broker.Source, publisher br
 		}
 		return box.AddJSON(ctx, tx, "billed", b.Order, b)
 	}
-	return app.Consume("billing", source, yekbar.JSON(bill), yekbar.Config{}, worker.Config{})
+	return app.Consume("billing", source, yekbar.JSON(bill))
 }
 
 func storeAnswer(ctx context.Context, tx pgx.Tx, _ *effect.Call, b Bill, a Answer) error {

@@ -15,7 +15,7 @@ import (
 const billsTable = `CREATE TABLE bills (order_id text PRIMARY KEY, status text NOT NULL)`
 
 func newBilling(store yekbar.Store[pgx.Tx]) (*yekbar.Consumer[pgx.Tx], error) {
-	app := service.New(store, service.Config{})
+	app := service.New(store)
 	consumer := addBilling(app, nil, nil, effect.HTTP{})
 	return consumer, app.Err()
 }

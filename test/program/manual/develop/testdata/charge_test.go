@@ -44,7 +44,7 @@ func TestBillingChargesOnce(t *testing.T) {
 	abilities.KeyAffinity = true // as on Kafka; worker.ByKey needs it
 	mem := membroker.New(membroker.Config{Capabilities: abilities})
 
-	app := service.New(store, service.Config{})
+	app := service.New(store)
 	addBilling(app, mem.Source("orders"), mem.Publisher(), effect.HTTP{URL: server.URL})
 	check(t, app.Err())
 	stopped := make(chan error, 1)

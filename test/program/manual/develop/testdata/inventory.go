@@ -6,9 +6,8 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/service"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 func addInventory(app *service.Service[pgx.Tx], source broker.Source) *yekbar.Consumer[pgx.Tx] {
-	return app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
+	return app.Consume("inventory", source, yekbar.JSON(takeStock))
 }

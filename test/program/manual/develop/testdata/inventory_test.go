@@ -21,7 +21,7 @@ func twoTeas(id string) *yekbar.Message {
 
 // newInventory returns the service's consumer. The service doesn't run, so it needs no source.
 func newInventory(store yekbar.Store[pgx.Tx]) (*yekbar.Consumer[pgx.Tx], error) {
-	app := service.New(store, service.Config{})
+	app := service.New(store)
 	consumer := addInventory(app, nil)
 	return consumer, app.Err()
 }

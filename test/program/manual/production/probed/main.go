@@ -18,7 +18,6 @@ import (
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
-	"github.com/yekbar-go/yekbar/worker"
 )
 
 // Order is the JSON payload of a message.
@@ -70,7 +69,7 @@ func run() error {
 
 	url := os.Getenv("NATS_URL") + "/ORDERS/inventory?ensure=true&stream_subjects=orders&stream_max_age=168h"
 	source := service.OpenSource(ctx, app, natsbroker.OpenSource, url)
-	app.Consume("inventory", source, yekbar.JSON(takeStock), yekbar.Config{}, worker.Config{})
+	app.Consume("inventory", source, yekbar.JSON(takeStock))
 
 	app.ServeProbes(&http.Server{Addr: os.Getenv("LISTEN"), ReadTimeout: 10 * time.Second})
 	return app.Run(ctx)
