@@ -13,17 +13,15 @@ import (
 	"github.com/yekbar-go/yekbar/worker"
 )
 
-func changeNothing(context.Context, tx, *yekbar.Message) error { return nil }
-
 func callNobody(context.Context, *effect.Call) ([]byte, error) { return nil, nil }
 
 func TestConfigurationsAreOptional(t *testing.T) {
 	l := newLab(t, service.Config{})
-	own, err := yekbar.NewConsumer("own", l.store, changeNothing, yekbar.Config{})
+	own, err := yekbar.NewConsumer("own", l.store, nothing, yekbar.Config{})
 	l.ok(err)
 
 	app := service.New(l.store)
-	app.Consume("inventory", nil, changeNothing)
+	app.Consume("inventory", nil, nothing)
 	app.Worker(nil, own)
 	if app.Effect("mail", callNobody, nil) == nil || app.Outbox(nil) == nil || app.OutboxWithoutRelay() == nil {
 		t.Error("a part without a configuration was not made")
@@ -47,16 +45,16 @@ func TestConfigurationsMayComeInAnyOrder(t *testing.T) {
 func TestAConfigurationThatWouldBeIgnoredIsRefused(t *testing.T) {
 	type embedding struct{ yekbar.Config }
 	for want, add := range map[string]func(lab){
-		`consumer "a" has more than one yekbar.Config`: func(l lab) { l.Consume("a", nil, changeNothing, yekbar.Config{}, yekbar.Config{}) },
-		`consumer "a" can't use a *worker.Config`:      func(l lab) { l.Consume("a", nil, changeNothing, &worker.Config{}) },
-		`consumer "a" can't use a <nil>`:               func(l lab) { l.Consume("a", nil, changeNothing, nil) },
-		`can't use a service_test.embedding`:           func(l lab) { l.Consume("a", nil, changeNothing, embedding{}) },
+		`consumer "a" has more than one yekbar.Config`: func(l lab) { l.Consume("a", nil, nothing, yekbar.Config{}, yekbar.Config{}) },
+		`consumer "a" can't use a *worker.Config`:      func(l lab) { l.Consume("a", nil, nothing, &worker.Config{}) },
+		`consumer "a" can't use a <nil>`:               func(l lab) { l.Consume("a", nil, nothing, nil) },
+		`can't use a service_test.embedding`:           func(l lab) { l.Consume("a", nil, nothing, embedding{}) },
 		`effect "a" has more than one worker.Config`:   func(l lab) { l.Effect("a", callNobody, nil, worker.Config{}, worker.Config{}) },
 		`the outbox can't use a *outbox.RelayConfig`:   func(l lab) { l.Outbox(nil, &outbox.RelayConfig{}) },
 		`the outbox has more than one outbox.Config`:   func(l lab) { l.OutboxWithoutRelay(outbox.Config{}, outbox.Config{}) },
 		`the service has more than one service.Config`: func(l lab) { l.Check(service.New(l.store, service.Config{}, service.Config{}).Err()) },
 		`consumer "a" has more than one worker.Config`: func(l lab) {
-			l.Worker(nil, l.Consume("a", nil, changeNothing), worker.Config{}, worker.Config{})
+			l.Worker(nil, l.Consume("a", nil, nothing), worker.Config{}, worker.Config{})
 		},
 	} {
 		l := newLab(t, service.Config{})

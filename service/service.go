@@ -112,7 +112,7 @@ func (s *Service[Tx]) Check(err error) bool {
 }
 
 // Err returns all errors of the set-up so far. It accepts sources and publishers that are
-// nil, which Run refuses. So a test can make the parts without a broker.
+// nil, also in a route, which Run refuses. So a test can make the parts without a broker.
 func (s *Service[Tx]) Err() error { return errors.Join(s.errs...) }
 
 // Source takes the results of an adapter's OpenSource or NewSource, and returns the source.
