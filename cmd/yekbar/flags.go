@@ -58,7 +58,7 @@ func (f *databaseFlags) parse() (*database.Database, error) {
 	if !postgres && f.Schema != "" {
 		errs = append(errs, errors.New("--schema (or YEKBAR_SCHEMA) applies to PostgreSQL only; use --prefix"))
 	}
-	errs = append(errs, f.names().Validate(schema.Dialect(d.Dialect.String())))
+	errs = append(errs, f.names().Validate(d.Dialect))
 	return d, errors.Join(errs...)
 }
 

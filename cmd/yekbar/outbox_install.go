@@ -89,7 +89,7 @@ func (c *outboxInstallCommand) print(p *program) error {
 	if err != nil {
 		return &statusError{exitUsage, err}
 	}
-	dialect := schema.Dialect(d.Dialect.String())
+	dialect := d.Dialect
 	statements, err := schema.OutboxStatements(dialect, c.names())
 	if err != nil {
 		return err

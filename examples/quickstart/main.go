@@ -22,7 +22,6 @@ import (
 	"github.com/yekbar-go/yekbar/httpkey"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
-	"github.com/yekbar-go/yekbar/store/schema"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 
@@ -106,7 +105,7 @@ func run(address string) error {
 	}
 
 	// The broker is a table here. For NATS or Kafka, only source and publisher change.
-	queue, err := sqlbroker.New(db, schema.SQLite, sqlbroker.Config{})
+	queue, err := sqlbroker.New(db, sqlstore.SQLite, sqlbroker.Config{})
 	if err != nil {
 		return err
 	}

@@ -86,7 +86,7 @@ func (s shard) Run(ctx context.Context) error {
 		return err
 	}
 	defer db.Close()
-	store := sqlstore.New(db, sqlstore.MariaDB, sqlstore.Config{})
+	store := sqlstore.New(db, sqlstore.MySQL, sqlstore.Config{})
 	app := service.New(store, service.Config{Logger: slog.With("shard", s.name)})
 	for { // the shard may be down, or fail over during the migration
 		if err := app.AwaitDatabase(ctx); err != nil {

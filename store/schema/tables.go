@@ -5,11 +5,16 @@ import "github.com/yekbar-go/yekbar/internal/catalog/tables"
 // A Dialect is a database's variant of SQL.
 type Dialect string
 
+// MariaDB and MySQL are two names of one dialect.
 const (
 	PostgreSQL Dialect = "postgresql"
-	MariaDB    Dialect = "mariadb" // and MySQL
+	MariaDB    Dialect = "mariadb"
+	MySQL      Dialect = MariaDB
 	SQLite     Dialect = "sqlite"
 )
+
+// String returns the dialect's name. That of MySQL is "mariadb".
+func (d Dialect) String() string { return string(d) }
 
 // Dialects returns all dialects.
 func Dialects() []Dialect { return []Dialect{PostgreSQL, MariaDB, SQLite} }

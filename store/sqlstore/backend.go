@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -130,14 +131,14 @@ func (s *backend) init(db *sql.DB, d Dialect, c Config) {
 	}
 
 	// An unknown dialect has no statements. Validate reports it.
-	if d.schema() != "" {
+	if slices.Contains(schema.Dialects(), d) {
 		s.sql = newStatements(d, s.names)
 	}
 }
 
 // Database implements storage.SQLStore.
 func (s *backend) Database() (*sql.DB, schema.Dialect, schema.Names) {
-	return s.db, s.dialect.schema(), s.names
+	return s.db, s.dialect, s.names
 }
 
 // Attempt implements yekbar.Store. With several claims, it waits for each lock

@@ -58,7 +58,7 @@ func (t *transaction) share() *txdb.SharedTx {
 	if t.store.dialect == SQLite {
 		isolation = sql.LevelSerializable
 	}
-	t.shared.CompareAndSwap(nil, txdb.New(t.tx, t.store.dialect.schema(), isolation))
+	t.shared.CompareAndSwap(nil, txdb.New(t.tx, t.store.dialect, isolation))
 	return t.shared.Load()
 }
 

@@ -1,37 +1,14 @@
 package sqlstore
 
-import (
-	"fmt"
+import "github.com/yekbar-go/yekbar/store/schema"
 
-	"github.com/yekbar-go/yekbar/store/schema"
-)
+// A Dialect is a database's variant of SQL. The packages schema and sqlbroker take the same type.
+type Dialect = schema.Dialect
 
-// A Dialect is a database's SQL.
-type Dialect uint8
-
+// MariaDB and MySQL are two names of one dialect. The store asks the server which of them it is.
 const (
-	PostgreSQL Dialect = iota + 1
-	MariaDB            // and MySQL
-	SQLite
+	PostgreSQL = schema.PostgreSQL
+	MariaDB    = schema.MariaDB
+	MySQL      = schema.MySQL
+	SQLite     = schema.SQLite
 )
-
-// String returns the dialect's name in the package schema.
-func (d Dialect) String() string {
-	switch d {
-	case PostgreSQL, MariaDB, SQLite:
-		return string(d.schema())
-	}
-	return fmt.Sprintf("Dialect(%d)", uint8(d))
-}
-
-func (d Dialect) schema() schema.Dialect {
-	switch d {
-	case PostgreSQL:
-		return schema.PostgreSQL
-	case MariaDB:
-		return schema.MariaDB
-	case SQLite:
-		return schema.SQLite
-	}
-	return ""
-}

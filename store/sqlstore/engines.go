@@ -130,7 +130,7 @@ func (c *guardConn) noteWrite(query string) {
 		return
 	}
 
-	for _, statement := range sqlscan.Statements(MariaDB.schema(), query) {
+	for _, statement := range sqlscan.Statements(MariaDB, query) {
 		if slices.ContainsFunc(*names, func(name string) bool { return writesTo(statement.Words, name) }) {
 			c.keptChangeOf.Store(c.guard)
 		}

@@ -443,7 +443,7 @@ func TestValidate(t *testing.T) {
 		"plain, with a reason":    {New(plain, SQLite, Config{AllowUnguarded: "handlers are generated"}), true},
 		"plain, a blank reason":   {New(plain, SQLite, Config{AllowUnguarded: " "}), false},
 		"no database":             {New(nil, SQLite, Config{}), false},
-		"no dialect":              {New(guarded, 0, Config{}), false},
+		"no dialect":              {New(guarded, "", Config{}), false},
 		"another isolation":       {New(guarded, MariaDB, Config{Isolation: sql.LevelReadUncommitted}), false},
 		"a prefix with a quote":   {New(guarded, MariaDB, Config{Prefix: "a`b"}), false},
 		"repeatable read, prefix": {New(guarded, MariaDB, Config{Isolation: sql.LevelRepeatableRead, Prefix: "a_"}), true},

@@ -79,7 +79,7 @@ func (s *backend) SameDatabase(ctx context.Context, pool any, ask func(ctx conte
 // on that pool may pass as a read. From doesn't see the statements of a transaction. So a
 // transaction passes only if the server would refuse a change, because it or its pool is read-only.
 func (s *backend) OnlyReads(pool any, statement string) bool {
-	access := sqlscan.AccessOf(s.dialect.schema(), statement)
+	access := sqlscan.AccessOf(s.dialect, statement)
 	return access == sqlscan.Reads || (access == sqlscan.MayWrite && s.otherPools.get(pool).readOnly)
 }
 

@@ -16,7 +16,7 @@ import (
 
 // keepApart begins to follow the handlers' statements, if the claims ask for that.
 func (t *transaction) keepApart(fresh []int) (err error) {
-	t.sharing, err = t.store.catalogs.Sharing(t.store.dialect.schema(), t.claims, fresh, t.readCatalog)
+	t.sharing, err = t.store.catalogs.Sharing(t.store.dialect, t.claims, fresh, t.readCatalog)
 	if t.guard != nil {
 		t.guard.sharing = t.sharing
 	}

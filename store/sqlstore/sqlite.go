@@ -171,7 +171,7 @@ func cannotCompileSQLite(raw driver.Conn, query string, err error) bool {
 		return false
 	}
 
-	for i, statement := range sqlscan.Statements(SQLite.schema(), query) {
+	for i, statement := range sqlscan.Statements(SQLite, query) {
 		s, compileErr := raw.Prepare(statement.Text)
 		if compileErr == nil {
 			compileErr = s.Close()

@@ -26,10 +26,10 @@ type statements struct {
 
 func newStatements(d Dialect, n schema.Names) statements {
 	s := statements{
-		Dialect: query.Dialect{Kind: d.schema(), Names: n},
-		claims:  n.Table(d.schema(), schema.ProcessedMessages),
-		results: n.Table(d.schema(), schema.Results),
-		held:    n.Table(d.schema(), schema.HeldMessages),
+		Dialect: query.Dialect{Kind: d, Names: n},
+		claims:  n.Table(d, schema.ProcessedMessages),
+		results: n.Table(d, schema.Results),
+		held:    n.Table(d, schema.HeldMessages),
 	}
 
 	key := s.Rebind("consumer_name = ? AND message_id = ?")

@@ -16,7 +16,7 @@ import (
 // the consumer asks for.
 
 func (s *backend) watchWriteBack(ctx context.Context) sqlscan.WriteBack {
-	return sqlscan.WatchWriteBack(ctx, s.dialect.schema(), s.cfg.Isolation != sql.LevelDefault)
+	return sqlscan.WatchWriteBack(ctx, s.dialect, s.cfg.Isolation != sql.LevelDefault)
 }
 
 // raiseLevel sets the level that prevents lost updates, if the consumer asks for it.

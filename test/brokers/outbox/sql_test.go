@@ -38,7 +38,7 @@ type sharedOutbox struct {
 
 func newSharedOutbox(t *testing.T, d drivers.Driver, dsn string) *sharedOutbox {
 	t.Helper()
-	w := &sharedOutbox{T: t, dialect: schema.Dialect(d.Dialect.String()), db: d.Open(t, dsn, true), other: d.Open(t, dsn, false)}
+	w := &sharedOutbox{T: t, dialect: d.Dialect, db: d.Open(t, dsn, true), other: d.Open(t, dsn, false)}
 	w.other.SetMaxOpenConns(1)
 	w.store = sqlstore.New(w.db, d.Dialect, sqlstore.Config{Schema: oddNames.Schema, Prefix: oddNames.Prefix})
 	w.ok(w.store.Migrate(t.Context()))

@@ -36,7 +36,7 @@ func (k storeKind) openDB(url string) (*sql.DB, sqlstore.Dialect, error) {
 	}
 	c, err := servers.MariaDBConfig(url)
 	if err != nil {
-		return nil, 0, err
+		return nil, "", err
 	}
 	db, err := sqlstore.Open("mysql", c.FormatDSN())
 	return db, sqlstore.MariaDB, err

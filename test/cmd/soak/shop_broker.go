@@ -19,7 +19,6 @@ import (
 	"github.com/yekbar-go/yekbar/broker/sqlbroker"
 	"github.com/yekbar-go/yekbar/broker/sqsbroker"
 	"github.com/yekbar-go/yekbar/service"
-	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 // queueTable stands for a broker's URL if the messages go through the shop's database.
@@ -96,7 +95,7 @@ func (s *shop[Tx]) openQueueTable(ctx context.Context, app *service.Service[Tx])
 	if err != nil {
 		return brokerLink{}, err
 	}
-	queues, err := sqlbroker.New(db, schema.Dialect(dialectOf(s.Driver).String()), sqlbroker.Config{})
+	queues, err := sqlbroker.New(db, dialectOf(s.Driver), sqlbroker.Config{})
 	if err != nil {
 		return brokerLink{}, errors.Join(err, db.Close())
 	}

@@ -39,7 +39,7 @@ func newSite(t testing.TB, d drivers.Driver, s service) *site {
 	site := &site{TB: t, service: s}
 	storetest.SQL[tx]{
 		Dialect: d.Dialect.String(),
-		Table:   func(table string) string { return schema.Names{}.Table(schema.Dialect(d.Dialect.String()), table) },
+		Table:   func(table string) string { return schema.Names{}.Table(d.Dialect, table) },
 		Exec:    func(ctx context.Context, tx tx, text string) error { return tx.exec(ctx, text) },
 		Outside: func(ctx context.Context, text string) error {
 			_, err := db.ExecContext(ctx, text)

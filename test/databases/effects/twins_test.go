@@ -129,6 +129,6 @@ func (s reversingSession) PlanEffect(ctx context.Context, h *yekbar.HeldMessage,
 		return got, err
 	}
 	d, _ := drivers.Find(s.Driver)
-	table := schema.Names{}.Table(schema.Dialect(d.Dialect.String()), schema.HeldMessages)
+	table := schema.Names{}.Table(d.Dialect, schema.HeldMessages)
 	return got, s.tx.exec(ctx, fmt.Sprintf("UPDATE %s SET position = -%d WHERE message_id = '%s'", table, time.Now().UnixNano(), h.MessageID))
 }

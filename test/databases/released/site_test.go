@@ -44,7 +44,7 @@ func newSite(t *testing.T, d drivers.Driver, version int) *site {
 
 // siteAt connects to the database with this URL, or to a new one.
 func siteAt(t *testing.T, d drivers.Driver, address string) *site {
-	s := &site{T: t, driver: d, dialect: schema.Dialect(d.Dialect.String()), url: address}
+	s := &site{T: t, driver: d, dialect: d.Dialect, url: address}
 	if d.URL == nil {
 		s.dsn = d.DSN(t)
 		file, _, _ := strings.Cut(strings.TrimPrefix(s.dsn, "file:"), "?")

@@ -102,7 +102,7 @@ func TestSQLStoreCheck(t *testing.T) {
 		}
 		t.Run("newer and compatible", func(t *testing.T) {
 			s, db := d.Store(t, sqlstore.Config{})
-			table := schema.Names{}.Table(schema.Dialect(d.Dialect.String()), schema.SchemaVersion)
+			table := schema.Names{}.Table(d.Dialect, schema.SchemaVersion)
 			if _, err := db.ExecContext(t.Context(), fmt.Sprintf("UPDATE %s SET version = %d", table, schema.Version+1)); err != nil {
 				t.Fatal(err)
 			}
@@ -184,7 +184,7 @@ func TestSQLStoreCheckNamesWhatIsMissing(t *testing.T) {
 	t.Parallel()
 	drivers.Each(t, func(t *testing.T, d drivers.Driver) {
 		s, db := d.Store(t, sqlstore.Config{})
-		dialect := schema.Dialect(d.Dialect.String())
+		dialect := d.Dialect
 		exec := func(text string) {
 			t.Helper()
 			alter(t, d, db, text)

@@ -20,7 +20,7 @@ import (
 func TestTablesThatWereMadeWithCRLFAreUsable(t *testing.T) {
 	t.Parallel()
 	drivers.These(t, []string{"pgx", "mysql", "modernc"}, func(t *testing.T, d drivers.Driver) {
-		ctx, dialect := t.Context(), schema.Dialect(d.Dialect.String())
+		ctx, dialect := t.Context(), d.Dialect
 		db := d.Open(t, d.DSN(t), true)
 		conn := must.Get(db.Conn(ctx))
 		for _, statement := range slices.Concat(

@@ -72,7 +72,7 @@ func TestSQLStoreMigrateNeverGoesBack(t *testing.T) {
 	t.Parallel()
 	drivers.Each(t, func(t *testing.T, d drivers.Driver) {
 		s, db := d.Store(t, sqlstore.Config{})
-		table := schema.Names{}.Table(schema.Dialect(d.Dialect.String()), schema.SchemaVersion)
+		table := schema.Names{}.Table(d.Dialect, schema.SchemaVersion)
 		exec := func(text string) {
 			t.Helper()
 			if _, err := db.ExecContext(t.Context(), text); err != nil {
@@ -129,7 +129,7 @@ func TestTablesAreDroppedDuringAnInspection(t *testing.T) {
 					migrated = whole.SQLOf(s).MigrateTo(t.Context(), c.downTo)
 				})}
 
-				state, err := initialrows.Inspect(t.Context(), reader, schema.Dialect(d.Dialect.String()), schema.Names{})
+				state, err := initialrows.Inspect(t.Context(), reader, d.Dialect, schema.Names{})
 				if err := errors.Join(migrated, err, state.Err()); err != nil {
 					t.Error(err)
 				}

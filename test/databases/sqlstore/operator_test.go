@@ -37,7 +37,7 @@ func newOperatorTest(t testing.TB, d drivers.Driver) *operatorTest {
 }
 
 func (o *operatorTest) table(name string) string {
-	return schema.Names{}.Table(schema.Dialect(o.dialect.String()), name)
+	return schema.Names{}.Table(o.dialect, name)
 }
 
 func (o *operatorTest) exec(text string) {

@@ -74,7 +74,7 @@ func driverOf(t *testing.T, kind string) drivers.Driver {
 }
 
 func newSite(t *testing.T, kind string, d drivers.Driver) *site {
-	s := &site{T: t, kind: kind, driver: d, dialect: schema.Dialect(d.Dialect.String()), dsn: d.DSN(t)}
+	s := &site{T: t, kind: kind, driver: d, dialect: d.Dialect, dsn: d.DSN(t)}
 	s.admin = d.Open(t, s.dsn, false)
 	s.admin.SetMaxOpenConns(1)
 	s.broker = membroker.New(membroker.Config{})

@@ -20,7 +20,7 @@ func (d Driver) Instance(t testing.TB, db *sql.DB, dsn string, c sqlstore.Config
 	}
 	outside := d.Open(t, dsn, false) // a pool of its own, to see what was committed
 	names := schema.Names{Schema: c.Schema, Prefix: c.Prefix}
-	dialect := schema.Dialect(d.Dialect.String())
+	dialect := d.Dialect
 	c.Links = true
 	i := &storetest.Instance[*sql.Tx]{
 		Store:  store,

@@ -92,5 +92,5 @@ func (l lentDatabase) value(query string) (value string) {
 }
 
 func (l lentDatabase) withTableNames(text string) string {
-	return sqltext.Statement(schema.Dialect(l.dialect.String()), schema.Names{}, text)
+	return sqltext.Statement(l.dialect, schema.Names{}, text)
 }

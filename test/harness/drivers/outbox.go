@@ -8,7 +8,7 @@ import (
 // OutboxAdd returns the statement of docs/send/from-sql.md that adds a message. Its arguments are the
 // topic, the ordering key, the payload and the options.
 func OutboxAdd(d sqlstore.Dialect, n schema.Names) string {
-	name := n.Table(schema.Dialect(d.String()), "outbox_add")
+	name := n.Table(d, "outbox_add")
 	switch d {
 	case sqlstore.PostgreSQL:
 		return "SELECT " + name + "($1, $2, $3, $4)"

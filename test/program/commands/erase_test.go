@@ -35,7 +35,7 @@ func TestEraseLeavesTheAddressInNoColumn(t *testing.T) {
 	for _, server := range erasingServers() {
 		t.Run(server.name, func(t *testing.T) {
 			t.Parallel()
-			c := customers{server.install(t), schema.Dialect(server.dialect.String())}
+			c := customers{server.install(t), server.dialect}
 			c.ok(nil, c.store.Migrate(t.Context()))
 			c.eraseOne()
 		})

@@ -13,7 +13,6 @@ import (
 	"github.com/yekbar-go/yekbar/internal/probe/whole"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/outbox"
-	"github.com/yekbar-go/yekbar/store/schema"
 )
 
 func TestCommandsTakeEveryNameOfAMessage(t *testing.T) {
@@ -21,7 +20,7 @@ func TestCommandsTakeEveryNameOfAMessage(t *testing.T) {
 	for _, server := range erasingServers() {
 		t.Run(server.name, func(t *testing.T) {
 			t.Parallel()
-			c := customers{server.install(t), schema.Dialect(server.dialect.String())}
+			c := customers{server.install(t), server.dialect}
 			c.ok(nil, c.store.Migrate(t.Context()))
 			c.useNames()
 		})

@@ -24,7 +24,7 @@ func TestAKilledReplayIsCompleted(t *testing.T) {
 		t.Run(server.name, func(t *testing.T) {
 			t.Parallel()
 			o, ctx := server.install(t), t.Context()
-			table := func(name string) string { return schema.Names{}.Table(schema.Dialect(server.dialect.String()), name) }
+			table := func(name string) string { return schema.Names{}.Table(server.dialect, name) }
 			count := func(name, condition string) (n int) {
 				must.Succeed(t, o.db.QueryRowContext(ctx, "SELECT COUNT(*) FROM "+table(name)+" WHERE "+condition).Scan(&n))
 				return n

@@ -281,7 +281,7 @@ func (s *site) rows() (all []string) {
 }
 
 func (s *site) eachRow(table string, add func(string, ...any)) {
-	rows, err := s.db.QueryContext(s.Context(), "SELECT * FROM "+schema.Names{}.Table(schema.Dialect(s.driver.Dialect.String()), table))
+	rows, err := s.db.QueryContext(s.Context(), "SELECT * FROM "+schema.Names{}.Table(s.driver.Dialect, table))
 	must.Succeed(s, err)
 	defer rows.Close()
 	names, err := rows.Columns()

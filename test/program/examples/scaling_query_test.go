@@ -70,7 +70,7 @@ func (b backlog) hold(consumer, key string, state yekbar.State, delay time.Durat
 }
 
 func (b backlog) table(name string) string {
-	return schema.Names{}.Table(schema.Dialect(b.dialect.String()), name)
+	return schema.Names{}.Table(b.dialect, name)
 }
 
 // passTime makes all times of a table due.

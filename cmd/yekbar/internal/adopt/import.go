@@ -115,7 +115,7 @@ func (i *Import) open(ctx context.Context) (*sql.DB, schema.Dialect, error) {
 	if i.File == "" {
 		// Not the store's pool: for SQLite it has only one connection, and Run
 		// needs that for the claims while rows are read.
-		return i.Database.Open(nil), schema.Dialect(i.Database.Dialect.String()), nil
+		return i.Database.Open(nil), i.Database.Dialect, nil
 	}
 	file := i.Stdin
 	if i.File != "-" {

@@ -9,14 +9,12 @@ import (
 
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
-	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 
 // SetTimes returns a function for Config.SetTimes. It sets processed_at to the
 // time at which the old consumer processed the message. A time in the
 // database's future is ignored: the claim keeps the time of the import.
-func SetTimes(d sqlstore.Dialect, names schema.Names) func(context.Context, *sql.Tx, string, []TimedClaim) error {
-	dialect := schema.Dialect(d.String())
+func SetTimes(dialect schema.Dialect, names schema.Names) func(context.Context, *sql.Tx, string, []TimedClaim) error {
 	least, when := "LEAST", " WHEN ? THEN ?"
 	switch dialect {
 	case schema.SQLite:

@@ -25,7 +25,7 @@ type Config struct {
 
 // Validate reports all problems at once.
 func (c Config) Validate(at *database.Database) error {
-	d := dialects[at.Dialect]
+	d := at.Dialect
 	errs := []error{c.Load.validate()}
 	for _, s := range c.Styles {
 		if _, ok := styles[d][s]; !ok {

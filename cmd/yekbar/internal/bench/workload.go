@@ -40,7 +40,7 @@ type workload struct {
 
 // open connects and creates the tables. It first drops those of an earlier run.
 func open(ctx context.Context, at *database.Database, names schema.Names, load Load) (w *workload, err error) {
-	w = &workload{at: at, names: names, dialect: dialects[at.Dialect], load: load, db: at.Open(nil)}
+	w = &workload{at: at, names: names, dialect: at.Dialect, load: load, db: at.Open(nil)}
 	if err := dbadmin.Reach(ctx, w.db); err != nil {
 		return nil, errors.Join(err, w.db.Close())
 	}
@@ -55,8 +55,6 @@ func open(ctx context.Context, at *database.Database, names schema.Names, load L
 	}
 	return w, nil
 }
-
-var dialects = map[sqlstore.Dialect]schema.Dialect{sqlstore.PostgreSQL: schema.PostgreSQL, sqlstore.MariaDB: schema.MariaDB, sqlstore.SQLite: schema.SQLite}
 
 func (w *workload) config() sqlstore.Config {
 	return sqlstore.Config{Schema: w.names.Schema, Prefix: w.names.Prefix}

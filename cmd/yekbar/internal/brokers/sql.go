@@ -85,7 +85,7 @@ func makeSQLQueue(_ context.Context, _ *brokerurl.URL, run Run) (*Queue, error) 
 	if run.DatabaseURL == "" {
 		return nil, errors.New("sql: without a database URL is only for yekbar demo; it is a queue in the demo's database")
 	}
-	dialect := schema.Dialect(run.Database.Dialect.String())
+	dialect := run.Database.Dialect
 	config := sqlbroker.Config{Schema: run.Names.Schema, Prefix: run.Names.Prefix}
 	b, err := sqlbroker.New(run.DB, dialect, config)
 	if err != nil {

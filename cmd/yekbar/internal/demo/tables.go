@@ -66,7 +66,7 @@ func newTables(c namespace, d *database.Database, db *sql.DB) *tables {
 	return &tables{
 		namespace: c,
 		database:  d,
-		dialect:   schema.Dialect(d.Dialect.String()),
+		dialect:   d.Dialect,
 		names:     schema.Names{Schema: c.schema, Prefix: c.prefix},
 		db:        db,
 		patience:  time.Second,

@@ -30,7 +30,7 @@ func parseServer(raw string) (*server, error) {
 		return nil, errors.New("verify needs one server that it reaches over TCP: use postgres://USER:PASSWORD@HOST:PORT/DATABASE or mysql://USER:PASSWORD@HOST:PORT/DATABASE")
 	}
 	u.Host = d.Address()
-	if schema.Dialect(d.Dialect.String()) == schema.PostgreSQL {
+	if d.Dialect == schema.PostgreSQL {
 		return &server{d, postgreSQL, *u}, nil
 	}
 	return &server{d, mariaDB, *u}, nil

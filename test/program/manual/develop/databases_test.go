@@ -91,7 +91,7 @@ func openMariaDB(ctx context.Context, t *testing.T) error {
 	defer db.Close()
 	db.SetMaxOpenConns(20)
 	db.SetMaxIdleConns(20)
-	store := sqlstore.New(db, sqlstore.MariaDB, sqlstore.Config{}) // also for MySQL
+	store := sqlstore.New(db, sqlstore.MySQL, sqlstore.Config{}) // or sqlstore.MariaDB
 
 	return tryStore(ctx, t, store)
 }
