@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -43,7 +42,7 @@ type database struct {
 var (
 	onPostgreSQL = database{"postgresql", sqlstore.PostgreSQL, "YEKBAR_TEST_POSTGRES"}
 	onMariaDB    = database{"mariadb", sqlstore.MariaDB, "YEKBAR_TEST_MARIADB"}
-	onMySQL      = database{"MySQL", sqlstore.MariaDB, "YEKBAR_TEST_MYSQL"}
+	onMySQL      = database{"MySQL", sqlstore.MySQL, "YEKBAR_TEST_MYSQL"}
 	onSQLite     = database{"sqlite", sqlstore.SQLite, ""}
 )
 
@@ -155,8 +154,7 @@ func newDatabase(t testing.TB, d database) (driver, dsn string) {
 	case sqlstore.PostgreSQL:
 		driver, dsn = "pgx", yekbartest.Database(t, "pgx", server(t, d.variable))
 	case sqlstore.MariaDB:
-		u := must(url.Parse(server(t, d.variable)))
-		driver, dsn = "mysql", yekbartest.Database(t, "mysql", fmt.Sprintf("%s@tcp(%s)/", u.User, u.Host))
+		driver, dsn = "mysql", yekbartest.Database(t, "mysql", server(t, d.variable))
 	}
 	return driver, dsn
 }
