@@ -19,7 +19,7 @@
 // An effect takes it as effect.Config.Consumer.Observer, and an HTTP handler as
 // httpkey.Config.Observer. [Telemetry.Observe] lists the spans of each part.
 //
-// Your program sets up OpenTelemetry's SDK and its exporters. The folder monitoring has a
-// Grafana dashboard and Prometheus alert rules. docs/reference/metrics.md in the repository lists
-// all metrics.
+// For Prometheus, call New of the package promyekbar instead, whose result also serves /metrics.
+// Your program sets up other exporters itself. The folder monitoring has a Grafana dashboard and
+// Prometheus alert rules. docs/reference/metrics.md in the repository lists all metrics.
 package otelyekbar

@@ -14,12 +14,12 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
 	"github.com/yekbar-go/yekbar/otelyekbar"
+	"github.com/yekbar-go/yekbar/otelyekbar/promyekbar"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
@@ -40,12 +40,13 @@ func run() error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 
-	flush, err := setUpOpenTelemetry(ctx)
+	flush, err := setUpTraces(ctx)
 	if err != nil {
 		return err
 	}
 	defer flush()
-	telemetry, err := otelyekbar.New(otelyekbar.Config{System: "nats"})
+
+	telemetry, err := promyekbar.New(otelyekbar.Config{System: "nats"})
 	if err != nil {
 		return err
 	}
@@ -79,9 +80,10 @@ func run() error {
 	})
 
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.Handler())
+	mux.Handle("GET /metrics", telemetry)
 	app.ServeProbes(&http.Server{Addr: cmp.Or(os.Getenv("LISTEN"), "127.0.0.1:8080"), Handler: mux, ReadTimeout: 10 * time.Second})
 
-	mux.Handle("POST /orders/{id}", otelhttp.NewHandler(placeOrder(store, box), "POST /orders/{id}"))
+	mux.Handle("POST /orders/{id}", otelhttp.NewHandler(placeOrder(store, box), "POST /orders/{id}",
+		otelhttp.WithMeterProvider(telemetry.MeterProvider())))
 	return app.Run(ctx)
 }

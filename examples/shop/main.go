@@ -22,6 +22,7 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/httpkey"
 	"github.com/yekbar-go/yekbar/otelyekbar"
+	"github.com/yekbar-go/yekbar/otelyekbar/promyekbar"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/worker"
@@ -45,7 +46,7 @@ func run() error {
 		return err
 	}
 	defer pool.Close()
-	telemetry, err := otelyekbar.New(otelyekbar.Config{System: "nats"})
+	telemetry, err := promyekbar.New(otelyekbar.Config{System: "nats"})
 	if err != nil {
 		return err
 	}
@@ -57,13 +58,14 @@ func run() error {
 		return err
 	}
 	_, err = pool.Exec(ctx, schema)
-	app.Check(errors.Join(err, store.Migrate(ctx), payments.Validate(), exportMetrics(admin)))
+	app.Check(errors.Join(err, store.Migrate(ctx), payments.Validate()))
 	from := service.OpenSource(ctx, app, natsbroker.OpenSource, os.Getenv("NATS_URL")+"/ORDERS/inventory?ensure=true&stream_subjects=orders.>&stream_max_age=168h")
 	to := service.OpenPublisher(ctx, app, natsbroker.OpenPublisher, os.Getenv("NATS_URL"))
 	s, _ := newShop(app, from, to, payments)
 
 	api.Handle("POST /orders", app.Keyed("shop", s.placeOrder, httpkey.Config{Caller: customer}))
 	api.Handle("POST /orders/{id}/cancel", app.Keyed("shop", s.cancelOrder, httpkey.Config{Caller: customer}))
+	admin.Handle("GET /metrics", telemetry)
 	admin.Handle("/console/", app.Console(console.Config{Name: "shop", User: viewer}))
 	app.Serve(&http.Server{Addr: os.Getenv("LISTEN"), Handler: api, ReadTimeout: 10 * time.Second})
 	app.ServeProbes(&http.Server{Addr: os.Getenv("ADMIN_LISTEN"), Handler: admin, ReadTimeout: 10 * time.Second})

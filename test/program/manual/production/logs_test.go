@@ -15,6 +15,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/otelyekbar"
+	"github.com/yekbar-go/yekbar/otelyekbar/promyekbar"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
@@ -68,7 +69,7 @@ func (r reporter) Observe(ctx context.Context, op yekbar.Operation) (context.Con
 }
 
 type both struct {
-	*otelyekbar.Telemetry
+	*promyekbar.Telemetry
 	own reporter
 }
 
@@ -103,7 +104,7 @@ func TestAnObserverWorksBesideOpenTelemetry(t *testing.T) {
 	logger := shop.Log.Logger()
 	spans := tracetest.NewSpanRecorder()
 	tracing := trace.NewTracerProvider(trace.WithSpanProcessor(spans))
-	telemetry := must.Get(otelyekbar.New(otelyekbar.Config{System: "nats", TracerProvider: tracing}))
+	telemetry := must.Get(promyekbar.New(otelyekbar.Config{System: "nats", TracerProvider: tracing}))
 
 	app := service.New(shop.Store, service.Config{Logger: logger, Observer: both{telemetry, reporter{logger}}})
 	wantReports(t, page, shop, app)

@@ -8,20 +8,13 @@ import (
 
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
-	"go.opentelemetry.io/otel/exporters/prometheus"
 	"go.opentelemetry.io/otel/propagation"
-	"go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/trace"
 )
 
-// setUpOpenTelemetry offers metrics to Prometheus. It sends spans to a collector if
-// OTEL_EXPORTER_OTLP_ENDPOINT names one. flush sends the last ones.
-func setUpOpenTelemetry(ctx context.Context) (flush func(), err error) {
-	metrics, err := prometheus.New()
-	if err != nil {
-		return nil, err
-	}
-	otel.SetMeterProvider(metric.NewMeterProvider(metric.WithReader(metrics)))
+// setUpTraces sends spans to a collector if OTEL_EXPORTER_OTLP_ENDPOINT names one. flush sends
+// the last ones.
+func setUpTraces(ctx context.Context) (flush func(), err error) {
 	otel.SetTextMapPropagator(propagation.TraceContext{})
 	if os.Getenv("OTEL_EXPORTER_OTLP_ENDPOINT") == "" {
 		return func() {}, nil
