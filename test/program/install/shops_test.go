@@ -106,8 +106,8 @@ func (s *shop) moveTo(dialect, driverPackage string) []edit {
 		{"main.go", "modernc.org/sqlite", driverPackage},
 		{"main.go", `"sqlite", "shop.db?_pragma=busy_timeout(5000)"`, fmt.Sprintf("%q, %q", s.driver, s.dsn)},
 		{"main.go", "db.SetMaxOpenConns(1)", ""},
-		{"main.go", "sqlstore.SQLite", "sqlstore." + dialect},
-		{"main.go", "schema.SQLite", "schema." + dialect},
+		{"main.go", "sqlstore.SQLite, sqlstore.", "sqlstore." + dialect + ", sqlstore."},
+		{"main.go", "sqlstore.SQLite, sqlbroker.", "sqlstore." + dialect + ", sqlbroker."},
 	}
 }
 
