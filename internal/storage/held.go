@@ -37,6 +37,11 @@ type heldMessages interface {
 	// Ordered.
 	HeldKeys(ctx context.Context, consumer string, filter KeyFilter) ([]string, error)
 
+	// UnorderedKeys looks for the consumer's parked messages that are not Ordered, and have one of these
+	// ordering keys. "" stands for the messages without a key. A key without such a message is left out.
+	// No index has these keys, so UnorderedKeys reads all parked messages of the consumer.
+	UnorderedKeys(ctx context.Context, consumer string, keys []string) (map[string]Positions, error)
+
 	// Glance reports whether the consumer should call TakeDue, and, if withKeys is set, whether
 	// HeldKeys may find any. It waits a few milliseconds for other callers.
 	//
@@ -84,6 +89,9 @@ type KeyFilter struct {
 	Among []string // if not empty: only these keys matter
 	Limit int      // if not 0: any this many keys are enough
 }
+
+// Positions are the lowest and the highest position of some held messages.
+type Positions struct{ First, Last int64 }
 
 // A Lease is what TakeDue, or the last renewal, has given to a worker.
 type Lease struct {

@@ -45,6 +45,17 @@ type Session interface {
 	// applies the effect.
 	EndEffect(ctx context.Context, consumer, messageID string) error
 
+	// SetTimer stores h, a parked message with ReasonTimer, and parks its claim. It replaces whatever
+	// the ID has: a parked or dead message, or the claim of a timer that has fired. h.Delay must
+	// not be negative.
+	//
+	// SetTimer and CancelTimer first lock the claim, also if there is none yet. So they wait for
+	// each other, and for a transaction that fires the timer. Claim.Wait doesn't limit that. The
+	// store may send them to the database together with COMMIT. Then COMMIT returns their error.
+	SetTimer(ctx context.Context, h *yekbar.HeldMessage) error
+	// CancelTimer deletes a parked or dead timer, and its claim. The claim of a timer that has fired stays.
+	CancelTimer(ctx context.Context, consumer, messageID string) error
+
 	// ClearAttempts deletes the message's attempts when the transaction commits. That saves the
 	// commit of Backend.ClearAttempts.
 	ClearAttempts(ctx context.Context, consumer, messageID string) error

@@ -116,6 +116,7 @@ func (t *Tx) applyChanges() {
 	t.s.links = append(t.s.links, t.links...)
 
 	t.s.holdPlanned(t.planned)
+	t.s.changeTimers(t.timers)
 	t.s.outbox.insert(t.added, t.s.now())
 }
 
@@ -133,6 +134,7 @@ func (t *Tx) end() {
 	for k := range t.claims {
 		t.land(k)
 	}
+	t.unlockTimers()
 	t.unlockKeys()
 }
 

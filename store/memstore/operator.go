@@ -144,6 +144,12 @@ func (s *backend) MakeDue(ctx context.Context, consumer, messageID string, versi
 			return yekbar.ErrNotHeld
 		}
 		h.Due = s.now()
+
+		// A timer then waits neither for its time nor for its consumer.
+		if h.Reason == yekbar.ReasonTimer {
+			h.Reason = yekbar.ReasonReplayed
+			h.At = h.Due
+		}
 		s.held[k] = h
 		return nil
 	})

@@ -22,6 +22,7 @@ var heldColumns = []string{
 
 // heldValues are the values of heldColumns, from the arguments heldArgs. The
 // column position, which orders messages by when they were held, numbers itself.
+// A timer counts as held from its due time on.
 const heldValues = `
   $1::text,
   $2::text,
@@ -30,7 +31,7 @@ const heldValues = `
   $5::integer,
   $6::text,
   CASE WHEN $3::text = 'parked' THEN clock_timestamp() + $7::bigint * interval '1 microsecond' END,
-  clock_timestamp(),
+  clock_timestamp() + CASE WHEN $4::text = 'timer' THEN $7::bigint ELSE 0 END * interval '1 microsecond',
   NULL::text,
   $8::text,
   $9::text,

@@ -55,6 +55,7 @@ type statements struct {
 
 	held    heldStatements
 	effects effectStatements
+	timers  timerStatements
 	outbox  outboxStatements
 }
 
@@ -173,6 +174,7 @@ RETURNING ` + scannedHeldColumns),
 
 		held:    newHeldStatements(r),
 		effects: newEffectStatements(r),
+		timers:  newTimerStatements(r),
 		outbox:  newOutboxStatements(r, links),
 	}
 	s.setIgnored = r.Replace(`WITH dropped AS (

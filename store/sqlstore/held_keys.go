@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -45,6 +46,36 @@ func (s *backend) HeldKeys(ctx context.Context, consumer string, filter storage.
 		return nil, fmt.Errorf("sqlstore: read the ordering keys of the held messages of consumer %q: %w", consumer, err)
 	}
 	return keys, nil
+}
+
+// UnorderedKeys implements storage.Backend.
+func (s *backend) UnorderedKeys(ctx context.Context, consumer string, keys []string) (map[string]storage.Positions, error) {
+	found := map[string]storage.Positions{}
+	add := func(rows *sql.Rows) error {
+		var key string
+		var p storage.Positions
+		err := rows.Scan(query.Encoded(&key), &p.First, &p.Last)
+		found[key] = p
+		return err
+	}
+
+	for some := range slices.Chunk(keys, keysInStatement) {
+		args := []any{consumer}
+		for _, key := range some {
+			args = append(args, sqlvalue.EncodeText(key))
+		}
+
+		err := s.read(ctx, add, query.Clauses(
+			"SELECT h.ordering_key, MIN(h.position), MAX(h.position)",
+			s.parkedOf("?"),
+			"  AND NOT h.ordered AND h.ordering_key IN ("+sqltext.Marks(len(some))+")",
+			"GROUP BY h.ordering_key",
+		), args...)
+		if err != nil {
+			return nil, fmt.Errorf("sqlstore: read the ordering keys of the parked messages of consumer %q: %w", consumer, err)
+		}
+	}
+	return found, nil
 }
 
 // firstKeys selects up to limit held keys. It goes from key to key in the index, and

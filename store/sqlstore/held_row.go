@@ -32,6 +32,9 @@ func (s *backend) heldRow(h *yekbar.HeldMessage, position *int64) (r newRow) {
 	if h.State == yekbar.StateParked {
 		set("due_at", d.Later(), d.Duration(h.Delay))
 	}
+	if h.Reason == yekbar.ReasonTimer {
+		set("held_at", d.Later(), d.Duration(h.Delay))
+	}
 	var keyHash []byte
 	if h.Ordered {
 		keyHash = sqlvalue.HashKey(m.OrderingKey)

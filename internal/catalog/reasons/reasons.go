@@ -27,6 +27,7 @@ var table = []Reason{
 	{Name: "behind-key", Parked: true, Text: "it waits for an earlier message of its ordering key"},
 	{Name: "replayed", Parked: true, Text: "a person has replayed it"},
 	{Name: "planned", Parked: true, Text: "a transaction planned this call to another system"},
+	{Name: "timer", Parked: true, Text: "a transaction set this timer, which has not fired yet"},
 	{Name: "near-limit", Parked: true, Text: "the broker would soon have given it up"},
 	{Name: "made-way", Parked: true, Text: "it held up the acknowledgements of later messages"},
 	{Name: "slow-tenant", Parked: true, Text: "it waits because other messages of its tenant hang"},
