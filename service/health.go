@@ -86,7 +86,7 @@ func (s *Service[Tx]) workersChecked() error {
 	}
 
 	brokerDown := false
-	for _, at := range []stage{consumers, effects} {
+	for _, at := range []stage{firings, consumers, effects} {
 		for _, w := range s.workersOf(at) {
 			err := w.Ready()
 			if !errors.Is(err, mark.ErrStarting) {

@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/internal/parts/late"
+	"github.com/yekbar-go/yekbar/internal/parts/timers"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 	"github.com/yekbar-go/yekbar/outbox"
@@ -34,7 +35,7 @@ type Config struct {
 	// HasAPI says that the process takes requests without Serve, for example with a gRPC
 	// server. It is then ready while its broker is down: see ServeProbes.
 	HasAPI bool
-	// ScalesToZero sets worker.Config.ScalesToZero for all consumers and effects.
+	// ScalesToZero sets worker.Config.ScalesToZero for all consumers, effects and timers.
 	ScalesToZero bool
 }
 
@@ -67,6 +68,8 @@ type Service[Tx any] struct {
 	box     outbox.Backend    // nil: the service has no outbox
 	names   map[string]string // the kind of part that stores its claims under each name
 
+	consumers timers.Consumers // what timers may wait for
+
 	relay          *outbox.Relay // nil: it has none
 	lateSources    []*late.Source
 	latePublishers []*late.Publisher
@@ -80,8 +83,9 @@ type Service[Tx any] struct {
 	noBroker   []error // parts without a source or a publisher: a test may use them, Run may not
 	openFailed bool    // errs explains why a source or a publisher is nil
 
-	running context.Context // nil before Run; ends when the shutdown begins
-	started atomic.Bool     // the parts run
+	running context.Context       // nil before Run; ends when the shutdown begins
+	started atomic.Bool           // the parts run
+	result  atomic.Pointer[error] // of Run; nil until it has ended
 }
 
 type closer = func(context.Context) error
@@ -91,7 +95,7 @@ type closer = func(context.Context) error
 func New[Tx any](store yekbar.Store[Tx], config ...Config) *Service[Tx] {
 	c, err := oneConfig("the service", config)
 	c.RequestGrace = cmp.Or(c.RequestGrace, 20*time.Second)
-	s := &Service[Tx]{store: store, config: c, names: map[string]string{}}
+	s := &Service[Tx]{store: store, config: c, names: map[string]string{}, consumers: timers.Consumers{}}
 	s.Check(err)
 
 	s.migrator, _ = yekbar.Find[storage.Migrator](store)

@@ -21,6 +21,7 @@ type jobSet struct {
 	jobs  map[*job]struct{}
 	added int // how many jobs were ever added
 	bytes int // the size of all jobs together
+	most  int // the largest number of jobs that the set has had
 	idle  idleTime
 }
 
@@ -46,6 +47,7 @@ func (s *jobSet) add(j *job) {
 	s.bytes += j.size
 	j.number = s.added
 	s.jobs[j] = struct{}{}
+	s.most = max(s.most, len(s.jobs))
 	channel.Signal(s.grown)
 }
 
@@ -77,6 +79,21 @@ func (s *jobSet) len() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.jobs)
+}
+
+// hasSpareRoom reports whether a handler is free, and the broker would send a further message. A
+// broker may limit the deliveries that are not settled, but that limit is at least s.most.
+func (s *jobSet) hasSpareRoom(handlers int) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.jobs) == 0 || len(s.jobs) < min(handlers, s.most)
+}
+
+// lastNumber returns the number of the newest job, whether it is settled or not.
+func (s *jobSet) lastNumber() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.added
 }
 
 // size returns the number of jobs, and their bytes.

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/gather"
-	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/worker/internal/channel"
 )
 
@@ -18,7 +18,7 @@ const (
 	pollMin = 100 * time.Millisecond
 	pollMax = 5 * time.Second
 
-	// pollPlanned is the longest pause for effects. They are all parked by transactions, perhaps
+	// pollPlanned is the longest pause for effects and timers. They are all parked by transactions, perhaps
 	// in another process.
 	pollPlanned = time.Second
 )
@@ -43,6 +43,9 @@ type poller struct {
 
 	// caughtUp is set if the last poll has succeeded, and left no reason to expect more messages.
 	caughtUp atomic.Bool
+
+	// rounds counts how often Worker.poll has begun its loop.
+	rounds atomic.Int64
 
 	mu sync.Mutex
 
@@ -106,10 +109,20 @@ func (p *poller) expect(delay time.Duration) {
 	}
 }
 
+// noteSizes sets largest, if a poll has found any messages.
+func (p *poller) noteSizes(leased []*yekbar.HeldMessage) {
+	if len(leased) > 0 {
+		p.largest = 0
+	}
+	for _, h := range leased {
+		p.largest = max(p.largest, 1+sizeOf(&h.Message))
+	}
+}
+
 // add notes that the worker has a parked message. It returns false if another job already has
 // the message. That job then gets the new lease.
 func (p *poller) add(j *job) (ok bool) {
-	j.takenAs = j.id() + string(storage.ContentVersion(j.parked))
+	j.takenAs = j.id() + string(j.parked.Version)
 
 	p.mu.Lock()
 	defer p.mu.Unlock()

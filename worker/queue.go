@@ -81,6 +81,13 @@ func newQueue(shareKey bool) *queue {
 	return q
 }
 
+// isRunning reports whether a batch of take is not finished.
+func (q *queue) isRunning() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.running > 0
+}
+
 // add puts a new job into the queue.
 func (q *queue) add(j *job) []*job {
 	q.mu.Lock()

@@ -16,9 +16,17 @@ import (
 // This file connects a running worker with package restore, which explains how a restored
 // database is noticed. The check at the start is Worker.checkForRestore.
 
+// claimsLast reports whether a claim that vanishes is the sign of a restore. The claim of a timer is
+// parked again by Set, and deleted by Cancel.
+func (w *Worker) claimsLast() bool { return !w.firesTimers() }
+
 // rememberCommit remembers one claim that the transaction has committed. If that claim vanishes,
 // the database has lost commits. One is enough, because all were committed together.
 func (w *Worker) rememberCommit(jobs []*job, results []yekbar.BatchResult, began time.Time) {
+	if !w.claimsLast() {
+		return
+	}
+
 	for i, r := range slices.Backward(results) {
 		isNew := r.Outcome == yekbar.Applied || r.Outcome == yekbar.Outdated
 		wroteClaim := r.Err == nil && isNew && !hasNoClaim(r.Result)

@@ -1,5 +1,5 @@
-// Package planned joins an effect to its worker. Its Source has the settings that only
-// the worker of an effect needs, so that the package worker exports nothing for them.
+// Package planned joins an effect or a timer to its worker. Its sources have the settings that only
+// these workers need, so that the package worker exports nothing for them.
 package planned
 
 import (

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"context"
 	"errors"
 	"time"
 
@@ -10,6 +11,22 @@ import (
 // Header marks an effect whose call may have been made before a restore. The effects that
 // its ThenFunc plans inherit it, because their calls may have been made too.
 const Header = "Yekbar-Restored"
+
+type markKey struct{}
+
+// WithMark returns a context in which each planned effect gets this value of Header. "" is no mark.
+func WithMark(ctx context.Context, mark string) context.Context {
+	if mark == "" {
+		return ctx
+	}
+	return context.WithValue(ctx, markKey{}, mark)
+}
+
+// MarkFrom returns the mark of WithMark, or "".
+func MarkFrom(ctx context.Context) string {
+	mark, _ := ctx.Value(markKey{}).(string)
+	return mark
+}
 
 // Mark returns the value of Header. sameKeysSince is zero if the keys may have changed.
 func Mark(sameKeysSince time.Time) string {

@@ -28,6 +28,9 @@ const (
 // Effects is effect.Subscription, which the worker can't import.
 const Effects = "effects"
 
+// Timers is what the worker of a timer registers as its subscription.
+const Timers = "timers"
+
 // A Stage says how far a subject is. It is "" if the subject has never begun.
 type Stage string
 

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -34,6 +35,9 @@ func Derive(parts ...string) string {
 // Next returns the ID of the handler's next message of a kind. When the handler runs
 // again and adds the same messages, each gets the same ID.
 func (m *Memory) Next(kind ...string) string {
+	if m.Seed != "" {
+		kind = append(slices.Clip(kind), m.Seed)
+	}
 	number := m.nextNumber(Derive(kind...))
 	return Derive(append(kind, strconv.Itoa(number))...)
 }

@@ -14,6 +14,9 @@ import (
 type Memory struct {
 	// Warner gets the warnings about IDs that the handler has chosen.
 	Warner Warner
+	// Seed is a further part of all derived IDs. The firings of a timer share one claim, and
+	// differ only in this. Set it before the handler runs.
+	Seed string
 
 	mu         sync.Mutex
 	added      map[string]int // by kind

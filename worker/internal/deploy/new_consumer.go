@@ -55,7 +55,7 @@ func (c *Checks) findHiddenClaims(ctx context.Context) (refusal, err error) {
 	c.SawConsumers(all)
 
 	switch {
-	case c.ForEffects:
+	case c.NoBroker:
 		return nil, nil
 	case err != nil && blame.Unavailable(err):
 		return nil, err
@@ -98,7 +98,8 @@ func (c *Checks) isNew(ctx context.Context, all []yekbar.ConsumerStatus) (bool, 
 // and seems to have given way to it.
 func (c *Checks) mayBeFormerName(ctx context.Context, other yekbar.ConsumerStatus) (bool, error) {
 	stored := c.Remembered.All[other.Name]
-	if other.Name == c.Consumer || other.Subscription == recovery.Effects {
+	hasNoBroker := other.Subscription == recovery.Effects || other.Subscription == recovery.Timers
+	if other.Name == c.Consumer || hasNoBroker {
 		return false, nil
 	}
 

@@ -8,9 +8,9 @@ import (
 )
 
 // CheckShard refuses a consumer that would apply the messages of other shards, because it checks no
-// tenant. Effects need no such check, because they were planned on this shard.
+// tenant. Effects and timers need no such check, because they were written on this shard.
 func (c *Checks) CheckShard(ctx context.Context, consumer yekbar.Config) error {
-	isSafe := consumer.CheckTenant != nil || c.ForEffects
+	isSafe := consumer.CheckTenant != nil || c.NoBroker
 	if isSafe {
 		return nil
 	}
