@@ -9,7 +9,7 @@
 //	}
 //
 // It first applies your sample messages without faults, and reads the state: the rows
-// that you name, the planned effects, and the messages in the outbox. Each [Check] then
+// that you name, the planned effects, the timers, and the messages in the outbox. Each [Check] then
 // applies them to a new database, with one kind of fault, and must find the same state. A
 // failure shows the lines that differ, and the likely mistake.
 //
@@ -18,6 +18,9 @@
 // SQLite and memstore need no server. But they isolate transactions more strictly than
 // PostgreSQL and MariaDB do by default, which hides the mistake that [AtOnce] looks
 // for. So also test on the kind of database that you use in production: see [Database].
+//
+// To test a whole service while it runs, call [Wait] instead of sleeping, and [Advance] to make
+// timers, retries and scheduled messages due.
 //
 // Between other tests that share a database, call [Reset]. To test a handler's last attempt,
 // use [WithAttempt].

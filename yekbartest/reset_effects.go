@@ -10,8 +10,8 @@ import (
 	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-// runningEffects returns the effects whose workers are not known to have stopped. A worker
-// registers its effect only at its start, and commands and the console know effects by that.
+// runningEffects returns the effects and timers whose workers are not known to have stopped. A worker
+// registers only at its start, and commands and the console know effects and timers by that.
 // After an error it returns none, because Reset must also work on damaged tables.
 func runningEffects(ctx context.Context, backend storage.Backend) (effects []storage.Registration) {
 	operator, err := operate.New(backend)
@@ -20,7 +20,7 @@ func runningEffects(ctx context.Context, backend storage.Backend) (effects []sto
 	}
 	consumers, _ := backend.ListConsumers(ctx)
 	for _, c := range consumers {
-		if c.Subscription == recovery.Effects {
+		if c.Subscription == recovery.Effects || c.Subscription == recovery.Timers {
 			effects = append(effects, storage.Registration{Consumer: c.Name, Subscription: c.Subscription})
 		}
 	}

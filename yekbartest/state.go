@@ -12,23 +12,28 @@ import (
 	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 )
 
-// An Output is a planned effect, or a message in the outbox.
+// An Output is a planned effect, a timer that is set, or a message in the outbox.
 type Output struct {
-	Effect string // the effect's name; "" for a message in the outbox
+	Effect string // the effect's name; "" for other outputs
 	yekbar.Message
+	Timer string // the timer's name; "" for other outputs
 }
 
 // String returns one line:
 //
 //	effect charge-card: {"cents":900}
+//	timer idle key=s1: {"watts":7000}
 //	outbox stock type=taken key=tea: {"units":2}
 //
 // It leaves out ID, time and headers, which can differ in each database, and a type that
 // is the same as the topic.
 func (o Output) String() string {
 	line := "outbox " + oneLine(o.Topic)
-	if o.Effect != "" {
+	switch {
+	case o.Effect != "":
 		line = "effect " + oneLine(o.Effect)
+	case o.Timer != "":
+		line = "timer " + oneLine(o.Timer)
 	}
 	if o.Type != "" && o.Type != o.Topic {
 		line += " type=" + oneLine(o.Type)
@@ -49,8 +54,8 @@ func oneLine(text string) string {
 	return strconv.Quote(text)
 }
 
-// Outputs returns the planned effects of a store, and then the messages in its outbox, each
-// oldest first. Use it in tests of your own, such as that of an HTTP handler, while no
+// Outputs returns the planned effects and the timers of a store, and then the messages in its outbox,
+// each oldest first. Use it in tests of your own, such as that of an HTTP handler, while no
 // worker of effects and no relay runs.
 func Outputs[Tx any](ctx context.Context, store yekbar.Store[Tx]) (all []Output, err error) {
 	backend, err := storage.Of(store)
@@ -58,11 +63,16 @@ func Outputs[Tx any](ctx context.Context, store yekbar.Store[Tx]) (all []Output,
 		return nil, fmt.Errorf("yekbartest: %w", err)
 	}
 
-	for h, err := range backend.Held(ctx, yekbar.HeldFilter{State: yekbar.StateParked, Reason: yekbar.ReasonPlanned}) {
+	for h, err := range backend.Held(ctx, yekbar.HeldFilter{State: yekbar.StateParked}) {
 		if err != nil {
-			return nil, fmt.Errorf("yekbartest: read the planned effects: %w", err)
+			return nil, fmt.Errorf("yekbartest: read the planned effects and the timers: %w", err)
 		}
-		all = append(all, Output{h.Consumer, h.Message})
+		switch h.Reason {
+		case yekbar.ReasonPlanned:
+			all = append(all, Output{Effect: h.Consumer, Message: h.Message})
+		case yekbar.ReasonTimer:
+			all = append(all, Output{Timer: h.Consumer, Message: h.Message})
+		}
 	}
 	slices.Reverse(all)
 
