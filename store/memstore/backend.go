@@ -34,6 +34,7 @@ type backend struct {
 	audit     []yekbar.AuditEntry
 	batches   []batch
 	links     []trail.Link
+	keyLinks  []keyLink
 	position  int64         // of the newest held message
 	ahead     time.Duration // how far Later has moved the clock
 

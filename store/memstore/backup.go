@@ -30,6 +30,7 @@ func (s *backend) copyTo(b *backend) {
 	defer s.mu.Unlock()
 	// The values of these maps are replaced, never changed, so both stores can share them.
 	b.links, b.entities = slices.Clone(s.links), maps.Clone(s.entities)
+	b.keyLinks = slices.Clone(s.keyLinks)
 	b.rates = maps.Clone(s.rates)
 	b.data, b.claims, b.held, b.effects, b.consumers = maps.Clone(s.data), maps.Clone(s.claims), maps.Clone(s.held), maps.Clone(s.effects), maps.Clone(s.consumers)
 	b.audit = slices.Clone(s.audit)

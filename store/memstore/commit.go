@@ -114,6 +114,7 @@ func (t *Tx) applyChanges() {
 		t.s.log(e)
 	}
 	t.s.links = append(t.s.links, t.links...)
+	t.s.keyLinks = append(t.s.keyLinks, t.keyLinks...)
 
 	t.s.holdPlanned(t.planned)
 	t.s.changeTimers(t.timers)

@@ -40,6 +40,7 @@ func (s session) PlanEffect(ctx context.Context, h *yekbar.HeldMessage, wait tim
 	t.planned = append(t.planned, planned)
 	if t.s.config.Links {
 		t.link(sqlvalue.EffectLink(ctx, h), 0)
+		t.keyLinks = t.s.appendKeyLinks(t.keyLinks, sqlvalue.HeldKeyLinks(h))
 	}
 	return got, nil
 }

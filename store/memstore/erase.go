@@ -112,6 +112,7 @@ func (s eraser) Erase(ctx context.Context, t erasure.Trace, force bool, by yekba
 			}
 			s.outbox.remove(t.Position)
 		}
+		s.eraseKeyLinksOf(t)
 		return nil
 	})
 	return discarded && err == nil, err

@@ -25,6 +25,7 @@ func (s *backend) Reset(by yekbar.Actor) {
 	clear(s.minutes)
 	s.batches = nil
 	s.links = nil
+	s.keyLinks = nil
 	s.installation = rand.Text()
 	s.isCopy = false
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 )
 
 // Bind implements yekbar.Store.
@@ -68,8 +69,11 @@ func (s session) Undoable(_ context.Context, c yekbar.Claim, fn func() error) (u
 
 	// The claim leaves the savepoints too, so that a rollback to a savepoint can't bring it back.
 	delete(t.claims, k)
-	for _, saved := range t.savepoints {
-		delete(saved.changes.claims, k)
+	t.unlinkKeys(k)
+	for i := range t.savepoints {
+		saved := &t.savepoints[i].changes
+		delete(saved.claims, k)
+		saved.unlinkKeys(k)
 	}
 	t.land(k)
 	return true, err
@@ -163,6 +167,10 @@ func (t *Tx) tryClaim(c yekbar.Claim) (_ yekbar.Claimed, released <-chan struct{
 		// The claim keeps the fingerprint and the envelope of the first delivery.
 		fresh.fingerprint = stored.fingerprint
 		fresh.envelope = stored.envelope
+	}
+
+	if t.s.config.Links {
+		t.keyLinks = t.s.appendKeyLinks(t.keyLinks, sqlvalue.ClaimKeyLinks(c))
 	}
 
 	t.claims[k] = fresh

@@ -132,7 +132,7 @@ func (r trailReader) PruneLinks(_ context.Context, limit int) (deleted int, err 
 		deleted++
 	}
 	r.s.links = r.s.links[deleted:]
-	return deleted, nil
+	return deleted + r.s.pruneKeyLinks(limit-deleted), nil
 }
 
 // Outbox searches all rows, which a Reader need not do.

@@ -50,10 +50,19 @@ link AS (
 
 // linkArrays returns the columns of the messages' links, each as an array.
 func linkArrays(ctx context.Context, ms []*yekbar.Message) []any {
+	links := make([]sqlvalue.Link, len(ms))
+	for i, m := range ms {
+		links[i] = sqlvalue.MessageLink(ctx, m)
+	}
+	return columnsOf(links)
+}
+
+// columnsOf returns an array for each of linkColumns.
+func columnsOf[L interface{ Values() []any }](links []L) []any {
 	var hashes [2][][]byte
 	var texts [5][]string
-	for _, m := range ms {
-		values := sqlvalue.MessageLink(ctx, m).Values()
+	for _, l := range links {
+		values := l.Values()
 		for i := range hashes {
 			hash, _ := values[i].([]byte)
 			hashes[i] = append(hashes[i], hash)

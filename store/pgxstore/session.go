@@ -9,6 +9,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 )
 
 // Bind implements yekbar.Store. It takes any pgx.Tx: a handler's, a savepoint, or
@@ -55,6 +56,12 @@ func (se *session) Claim(ctx context.Context, claim yekbar.Claim) (yekbar.Claime
 	}
 	if err := c.deleteParked(ctx, se.tx); err != nil {
 		return yekbar.Claimed{}, err
+	}
+
+	if se.s.config.Links && c.claimed[0].Fresh {
+		if err := se.queueKeyLinks(ctx, sqlvalue.ClaimKeyLinks(claim)); err != nil {
+			return yekbar.Claimed{}, err
+		}
 	}
 	return c.claimed[0], nil
 }

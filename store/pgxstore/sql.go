@@ -41,6 +41,7 @@ type statements struct {
 	setResult    string // consumer, ID, result
 	setIgnored   string // as setResult; it also removes the envelope
 	state        string // consumer, ID
+	linkKeys     string // columnsOf key links
 
 	raiseVersions string // entitysql.RaiseVersionsArgs
 
@@ -162,7 +163,8 @@ WHERE consumer_name = $1::text AND message_id = $2::text`),
 
 		raiseVersions: entitysql.RaiseVersionsSQL(n),
 
-		holdRow: r.Replace(insertHeld("")),
+		holdRow:  r.Replace(insertHeld("")),
+		linkKeys: r.Replace(insertKeyLinks()),
 
 		deleteClaim:    deleteFrom(schema.ProcessedMessages),
 		deleteResult:   deleteFrom(schema.Results),

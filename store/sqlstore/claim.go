@@ -45,7 +45,10 @@ func (s *backend) claim(ctx context.Context, tx *sql.Tx, claims []yekbar.Claim, 
 		wait:    longestWait(claims),
 		idle:    idle,
 	}
-	return c, c.run()
+	if err := c.run(); err != nil {
+		return c, err
+	}
+	return c, c.linkKeys()
 }
 
 // run inserts the claims, and then takes over parked messages.

@@ -35,7 +35,7 @@ func (s *txSession) PlanEffect(ctx context.Context, h *yekbar.HeldMessage, wait 
 	if s.store.dialect == PostgreSQL {
 		plan = s.planPostgreSQL
 	}
-	claim := yekbar.Claim{Consumer: h.Consumer, MessageID: h.MessageID, Fingerprint: h.Fingerprint, Envelope: h.Envelope(), Wait: wait}
+	claim := claimOfHeld(h, wait)
 	got, table, err := plan(ctx, h, claim)
 	if err != nil {
 		return failed(table, err)

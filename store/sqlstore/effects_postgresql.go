@@ -36,7 +36,11 @@ func (s *txSession) planPostgreSQL(ctx context.Context, h *yekbar.HeldMessage, c
 		// The statement writes several tables. Only the server knows which one has refused its row.
 		return got, sqlerror.OwnTable(err), err
 	}
-	return yekbar.Claimed{Fresh: true, At: at.Time}, "", nil
+
+	if s.store.cfg.Links {
+		err = s.store.insertKeyLinks(ctx, s.tx, sqlvalue.HeldKeyLinks(h))
+	}
+	return yekbar.Claimed{Fresh: true, At: at.Time}, schema.MessageLinks, err
 }
 
 // planStatement returns the statement of planPostgreSQL. Each of its parts reads the row of an

@@ -113,6 +113,8 @@ func claimOfHeld(h *yekbar.HeldMessage, wait time.Duration) yekbar.Claim {
 		MessageID:   h.MessageID,
 		Fingerprint: h.Fingerprint,
 		Envelope:    h.Envelope(),
+		OrderingKey: h.Message.OrderingKey,
+		Subject:     h.Message.Subject,
 		Wait:        wait,
 	}
 }

@@ -25,7 +25,7 @@
 //	destinations.go  another service with the same outbox, which must be refused
 //	effects.go    the payment provider
 //	reuse.go      handlers that try the ID of another message
-//	links.go      the links of rows and effects to their causes
+//	links.go      the links of rows and effects to their causes, and of keys to their messages
 //	requests.go   HTTP clients
 //	operator.go   people who replay, correct, discard and restore messages
 //	erase.go      messages that are erased, or expire

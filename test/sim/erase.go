@@ -47,6 +47,12 @@ func (e eraser) Erase(ctx context.Context, t erasure.Trace, force bool, by yekba
 	})
 }
 
+func (e eraser) EraseKeyLinks(ctx context.Context, key, consumer string, limit int) (int, error) {
+	return call(ctx, e.p, transactions, "erase-key-links", func(ctx context.Context) (int, error) {
+		return e.db.Eraser().EraseKeyLinks(ctx, key, consumer, limit)
+	})
+}
+
 func (e eraser) ExpireCopies(ctx context.Context, step erasure.Step) ([]int64, error) {
 	return call(ctx, e.p, transactions, "expire-copies", func(ctx context.Context) ([]int64, error) { return e.db.Eraser().ExpireCopies(ctx, step) })
 }
@@ -79,6 +85,7 @@ func (w *world) erase() {
 		if it == nil {
 			return
 		}
+		w.locked(func() { it.mayBeErased = true })
 		discarded, err := db.Eraser().Erase(ctx, t, force, person)
 		if err != nil {
 			return

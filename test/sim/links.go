@@ -3,6 +3,8 @@ package sim
 import (
 	"context"
 	"fmt"
+	"maps"
+	"math"
 	"slices"
 
 	"github.com/yekbar-go/yekbar"
@@ -109,6 +111,18 @@ func (l trailReader) Consequences(ctx context.Context, ids []string, limit int) 
 	})
 }
 
+func (l trailReader) KeyLinks(ctx context.Context, key sqlvalue.Key, limit int) ([]trail.KeyLink, error) {
+	return call(ctx, l.p, reads, "read-links", func(ctx context.Context) ([]trail.KeyLink, error) {
+		return l.present().KeyLinks(ctx, key, limit)
+	})
+}
+
+func (l trailReader) HeldWithKey(ctx context.Context, key string, orSubject bool, limit int) ([]trail.ClaimKey, error) {
+	return call(ctx, l.p, reads, "find-held", func(ctx context.Context) ([]trail.ClaimKey, error) {
+		return l.present().HeldWithKey(ctx, key, orSubject, limit)
+	})
+}
+
 func (l trailReader) Outbox(ctx context.Context, positions []int64, ids []string) ([]trail.OutboxRow, error) {
 	return call(ctx, l.p, reads, "show-rows", func(ctx context.Context) ([]trail.OutboxRow, error) {
 		return l.present().Outbox(ctx, positions, ids)
@@ -151,4 +165,42 @@ func (w *world) checkLinks() {
 			w.violate("links", "%s has the links %+v, want %+v", id, got[id], want)
 		}
 	}
+	if w.on["links"] {
+		w.checkKeyLinks()
+	}
+}
+
+// checkKeyLinks checks at the end that an ordering key leads to each of its applied messages and
+// its committed rows and effects, and to no row or effect of a failed transaction.
+func (w *world) checkKeyLinks() {
+	found := map[string]map[string]bool{} // by key, the bare IDs
+	for _, name := range slices.Sorted(maps.Keys(w.items)) {
+		it := w.items[name]
+		if it.key == "" {
+			continue
+		}
+		if found[it.key] == nil {
+			found[it.key] = w.idsOfKey(it.key)
+		}
+
+		isAdded := len(it.links) > 0
+		hasOwnID := it.twin == nil && it.kind != "nameless" && it.idError == nil
+		isApplied := it.is("m") && it.done > 0 && hasOwnID && !it.inLedger()
+		isFound := found[it.key][it.id]
+		switch {
+		case (isAdded || isApplied) && !isFound && !it.mayBeErased:
+			w.violate("links", "the key %s doesn't lead to %s", it.key, it.name)
+		case (it.is("r") || it.is("e")) && !isAdded && isFound:
+			w.violate("links", "the key %s leads to %s, which was never added", it.key, it.name)
+		}
+	}
+}
+
+func (w *world) idsOfKey(key string) map[string]bool {
+	ids := map[string]bool{}
+	for _, l := range must.Get(w.orders.db.Trail().KeyLinks(background, sqlvalue.Key{Text: key}, math.MaxInt32)) {
+		_, _, id := yekbar.SplitIdentity(l.MessageID)
+		ids[id] = true
+	}
+	return ids
 }

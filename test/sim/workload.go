@@ -45,6 +45,7 @@ type item struct {
 	entity        yekbar.Entity
 	ignored       bool  // by its handler
 	callHangs     bool  // the effect that it plans times out
+	mayBeErased   bool  // a person has begun to erase it, which also deletes its key links
 	typeRead      bool  // Config.Type was called for it
 	idError       error // of Config.ID, until a person replays it
 	state

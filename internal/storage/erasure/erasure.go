@@ -32,8 +32,13 @@ type Eraser interface {
 	// message. A result becomes messageids.Erased. The claim stays, and a missing one is
 	// written as dead.
 	//
+	// The key links of the message go too.
+	//
 	// If the message is pending by now, force discards it. Otherwise the error is ErrPending.
 	Erase(ctx context.Context, t Trace, force bool, by yekbar.Actor) (discarded bool, err error)
+	// EraseKeyLinks deletes up to limit links that have the hash of an ordering key or of such a
+	// subject. A consumer other than "" limits that to its own links.
+	EraseKeyLinks(ctx context.Context, key, consumer string, limit int) (deleted int, err error)
 
 	// ExpireCopies removes the content of old entries of the audit log, and returns their IDs.
 	// The outbox is the consumer "".

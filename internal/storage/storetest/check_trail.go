@@ -23,6 +23,11 @@ func trailChecks[Tx any]() []check[Tx] {
 	return []check[Tx]{
 		{name: "links: a link is written if, and only if, its message or effect is", run: linksCommit[Tx]},
 		{name: "links: old ones are deleted in steps", run: linksPruned[Tx]},
+		{name: "keys: a key leads to each claim, effect and outbox message that was committed with it", run: keysCommit[Tx]},
+		{name: "keys: a key leads to parked and dead messages", run: keysOfHeld[Tx]},
+		{name: "keys: a message that is taken out of its batch has no key link", run: keysOfUndone[Tx]},
+		{name: "keys: the messages of a StatementHandler have key links", run: keysOfStatements[Tx]},
+		{name: "keys: their links are erased with the message, with the key, and by age", run: keysErased[Tx]},
 		{name: "trail: jumping through the claims finds what a full search finds", run: jumpsFindAll[Tx]},
 		{name: "trail: records and history tell what became of a message", run: trailRecords[Tx]},
 		{name: "trail: claims that are read together go to those who asked for them", run: readsClaimsTogether[Tx]},

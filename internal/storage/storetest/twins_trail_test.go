@@ -8,6 +8,7 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/memtest"
+	"github.com/yekbar-go/yekbar/internal/storage/sqlvalue"
 	"github.com/yekbar-go/yekbar/internal/storage/trail"
 )
 
@@ -39,6 +40,22 @@ type prunesAtOnce struct{ trail.Reader }
 
 func (p prunesAtOnce) PruneLinks(ctx context.Context, _ int) (int, error) {
 	return p.Reader.PruneLinks(ctx, 1000)
+}
+
+// oldestFirst returns the first messages of a key, and never its last ones.
+type oldestFirst struct{ trail.Reader }
+
+func (o oldestFirst) KeyLinks(ctx context.Context, key sqlvalue.Key, limit int) ([]trail.KeyLink, error) {
+	links, err := o.Reader.KeyLinks(ctx, key, 0)
+	slices.Reverse(links)
+	return links[:min(limit, len(links))], err
+}
+
+// noKeyLinks is a store that doesn't record keys.
+type noKeyLinks struct{ trail.Reader }
+
+func (noKeyLinks) KeyLinks(context.Context, sqlvalue.Key, int) ([]trail.KeyLink, error) {
+	return nil, nil
 }
 
 // anyConsumer finds a claim under every consumer's name.
@@ -89,6 +106,15 @@ var trailTwins = []twin{
 		}},
 	{"deletes all old links at once", []string{"links: old ones are deleted in steps"},
 		trails(func(r trail.Reader) trail.Reader { return prunesAtOnce{r} })},
+	{"finds the oldest messages of a key first", []string{
+		"keys: a key leads to each claim, effect and outbox message that was committed with it",
+		"keys: a key leads to parked and dead messages",
+		"keys: their links are erased with the message, with the key, and by age",
+	}, trails(func(r trail.Reader) trail.Reader { return oldestFirst{r} })},
+	{"records no keys", []string{
+		"keys: a message that is taken out of its batch has no key link",
+		"keys: the messages of a StatementHandler have key links",
+	}, trails(func(r trail.Reader) trail.Reader { return noKeyLinks{r} })},
 	{"sorts keys without regard to spaces", []string{"trail: jumping through the claims finds what a full search finds"},
 		trails(func(r trail.Reader) trail.Reader { return collates{r} })},
 	{"mixes up the claims of consumers", []string{"trail: claims that are read together go to those who asked for them"},

@@ -3,7 +3,8 @@
 //
 // A key is the message_id of a claim. It is made of a scope, a source and the bare ID
 // (see yekbar.SplitIdentity). A link says which claim's transaction has added a message to
-// the outbox, or has planned an effect.
+// the outbox, or has planned an effect. A key link leads from the hash of an ordering key or a
+// CloudEvents subject to a message.
 //
 // Only Yekbar's own stores have a [Reader], so that it can change with the tables.
 package trail
@@ -41,6 +42,13 @@ type Reader interface {
 	Links(ctx context.Context, ids []string, limit int) ([]Link, error)
 	// Consequences returns links whose cause has one of the bare IDs.
 	Consequences(ctx context.Context, ids []string, limit int) ([]Link, error)
+	// KeyLinks returns the newest links of an ordering key or a subject, newest first. A held
+	// message has a link from when it was stored, and gets a second link when it is applied.
+	// On PostgreSQL it reads all links of the key.
+	KeyLinks(ctx context.Context, key sqlvalue.Key, limit int) ([]KeyLink, error)
+	// HeldWithKey returns the newest held messages that have an ordering key, or with orSubject
+	// such a subject. It needs no links, but reads all held messages.
+	HeldWithKey(ctx context.Context, key string, orSubject bool, limit int) ([]ClaimKey, error)
 	// Outbox returns the rows at positions. It also returns rows with one of the bare IDs, if
 	// they are among the newest OutboxSearched rows, or among as many dead ones.
 	Outbox(ctx context.Context, positions []int64, ids []string) ([]OutboxRow, error)
@@ -86,6 +94,12 @@ type Link struct {
 	sqlvalue.Link
 	At       time.Time
 	Position int64 // at which the message was added to the outbox; 0: it is an effect
+}
+
+// A KeyLink is a row of message_links that names a message of a key.
+type KeyLink struct {
+	sqlvalue.Keyed
+	At time.Time
 }
 
 // An OutboxRow is a message in the outbox.

@@ -80,7 +80,7 @@ func messages() func(n int) []*yekbar.Message {
 		ms := make([]*yekbar.Message, n)
 		for i := range ms {
 			id++
-			ms[i] = &yekbar.Message{ID: "m-" + strconv.Itoa(id)}
+			ms[i] = &yekbar.Message{ID: "m-" + strconv.Itoa(id), Subject: "tea"} // without Links, a subject must cost nothing
 		}
 		return ms
 	}
@@ -105,10 +105,19 @@ func countedShop(t testing.TB) (*shop, *trips.Counter) {
 	return s, counter
 }
 
-// Round trips to the database are most of what a message costs.
+// Round trips to the database are most of what a message costs. Links add none.
 func TestPgxStoreRoundTrips(t *testing.T) {
 	t.Parallel()
-	s, counter := countedShop(t)
+	for _, links := range []bool{false, true} {
+		t.Run("links "+strconv.FormatBool(links), func(t *testing.T) {
+			s, counter := countedShop(t)
+			s.store = pgxstore.New(s.pool, pgxstore.Config{Links: links})
+			checkRoundTrips(t, s, counter)
+		})
+	}
+}
+
+func checkRoundTrips(t *testing.T, s *shop, counter *trips.Counter) {
 	next := messages()
 	for _, c := range workloads(t, s) {
 		consumer, err := c.open(c.name)

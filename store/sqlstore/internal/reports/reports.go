@@ -1,6 +1,6 @@
 // Package reports has the statements that show operators the state of a store: the consumers
 // (status.go), their held and discarded messages (survey.go, tally.go, discarded.go), the story
-// of one message (trail.go, links.go), and the figures of workers (minutes.go).
+// of one message (trail.go, links.go, keys.go), and the figures of workers (minutes.go).
 //
 // It changes no claim and no message. It only saves figures, and deletes old figures and links.
 package reports
