@@ -28,7 +28,9 @@ An ID that fits different messages is refused. Then write 'SOURCE ID', 'SCOPE|ID
 
 The claim stays, so a late copy is still a duplicate. yekbar claims forget refuses to delete it. A repeat whose result was erased gets an error that says so, over HTTP the status 410. A worker acknowledges such a repeat, and sends no reply.
 
-Message IDs stay too, with their CloudEvents source and scope, and so does each --by and --reason: keep personal data out of them. Hashes of payloads and keys stay, and the name of a slow tenant does for 48 hours. An entity's name and version stay until yekbar versions reset moves them to the audit log, where they are erased with their message. The broker's copies, logs, backups, and the database's free pages and own log are out of reach. Erase again after you restore a backup.
+Message IDs stay too, with their CloudEvents source and scope, and so does each --by and --reason: keep personal data out of them. Hashes of payloads and of the outbox's keys stay, and the name of a slow tenant does for 48 hours. An entity's name and version stay until yekbar versions reset moves them to the audit log, where they are erased with their message. The broker's copies, logs, backups, and the database's free pages and own log are out of reach. Erase again after you restore a backup.
+
+With Links, a hash leads from an ordering key or a subject to each of its messages. It is erased with the message, and --key erases all hashes of that key. So run yekbar find first if you need their IDs.
 
 Applied messages keep no ordering key. So --key can't find their results, or the errors that a replay left in the audit log. It reports what it could not search. Messages and effects that a handler has added have IDs of their own: see yekbar find.
 
@@ -36,7 +38,7 @@ Erasing doesn't stop a call or a publication that has begun, or a message that a
 
 Upgrade all processes first. Releases without this command neither run nor restore an erased message. But their relays send the rows in their memory, and their claims forget deletes the claim. They answer a repeat with the text "yekbar: this result was erased", or over HTTP with the status 500.
 
-JSON: action, consumer, message_id, by, reason, warnings[], dry_run, messages[]{place, consumer, message_id, discarded}, left[] with the same fields; with --key not_searched{results, attempts, audit_log}, each at most 10000. If a key has more than 20000 messages, unlisted counts those that messages[] leaves out.
+JSON: action, consumer, message_id, by, reason, warnings[], dry_run, messages[]{place, consumer, message_id, discarded}, left[] with the same fields; with --key key_links, and not_searched{results, attempts, audit_log}, each at most 10000. If a key has more than 20000 messages, unlisted counts those that messages[] leaves out.
 
 Examples:
 

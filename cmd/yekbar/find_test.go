@@ -25,7 +25,7 @@ func TestFind(t *testing.T) {
 		return errors.Join(box.Add(ctx, tx, mail("536365", "orders", "")), box.Add(ctx, tx, mail("m-1", "post\x1b[2J", "")))
 	}, yekbar.Config{})
 	if err == nil {
-		_, err = checkout.Process(t.Context(), &yekbar.Message{ID: "cart-1"})
+		_, err = checkout.Process(t.Context(), &yekbar.Message{ID: "cart-1", Subject: "ann"})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -48,6 +48,15 @@ func TestFind(t *testing.T) {
 		t.Errorf("the steps are %v", steps)
 	}
 	s.want(exitMissing, "no consumer has a claim", "find", "nothing")
+
+	s.want(0, "* consumer checkout  cart-1  applied", "find", "ann")
+	if steps := s.object(0, "find", "ann")["steps"].([]any); len(steps) != 4 || steps[0].(map[string]any)["keyed"] != true {
+		t.Errorf("the steps of the subject are %v", steps)
+	}
+	s.want(0, "knows this key: would be erased", "erase", "--key", "ann", "--dry-run", "--reason", "a ticket")
+	s.want(0, "knows this key: erased", "erase", "--key", "ann", "--reason", "a ticket")
+	s.want(0, "a ticket", "audit")
+	s.want(exitMissing, "Nor is it a known ordering key", "find", "ann")
 
 	claims := []yekbar.Claim{{Consumer: "bare", MessageID: "m-1800x hidden"}}
 	for i := range 2000 {

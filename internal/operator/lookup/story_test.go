@@ -91,6 +91,9 @@ func (s *storyShop) want(story *lookup.Story, want ...string) {
 		if step.Asked {
 			line += "*"
 		}
+		if step.Keyed {
+			line += "+"
+		}
 		for _, e := range step.Events {
 			line += " " + e.Kind
 		}

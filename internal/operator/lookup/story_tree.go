@@ -44,7 +44,9 @@ func (s *storyteller) arrange() {
 	}
 	descend(nil, 0)
 
-	s.story.Incomplete = s.incomplete()
+	if !s.onlyKeyed() {
+		s.story.Incomplete = s.incomplete()
+	}
 }
 
 // hangUnder sets the parent of n, unless that would close a cycle.
@@ -149,7 +151,7 @@ func (s *storyteller) kindOf(n *node) string {
 }
 
 func (s *storyteller) step(n *node) *Step {
-	step := &Step{Kind: s.kindOf(n), Name: n.name, MessageID: n.key, ID: n.ID, Asked: s.isAskedNode(n)}
+	step := &Step{Kind: s.kindOf(n), Name: n.name, MessageID: n.key, ID: n.ID, Asked: s.isAskedNode(n), Keyed: n.keyed}
 
 	var present []Event
 	if n.message {

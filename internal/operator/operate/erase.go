@@ -32,6 +32,8 @@ type Erased struct {
 	Unlisted int `json:"unlisted,omitempty"`
 	// Left may have content of the message too, but may also belong to other messages.
 	Left []ErasedMessage `json:"left,omitempty"`
+	// KeyLinks says that links had the hash of the key.
+	KeyLinks bool `json:"key_links,omitempty"`
 	// Keyless counts the rows that a search by key can't judge; see erasure.Eraser.
 	Keyless map[string]int `json:"not_searched,omitempty"`
 }
@@ -85,6 +87,10 @@ func (o *Operator) PlanErase(ctx context.Context, x EraseOptions) (*Plan[Erased]
 		return nil, err
 	}
 
+	if result.KeyLinks, err = search.hasKeyLinks(ctx); err != nil {
+		return nil, err
+	}
+
 	preview := func(ctx context.Context, r *Erased) error {
 		r.DryRun = true
 		r.Unlisted = search.more
@@ -100,6 +106,9 @@ func (o *Operator) PlanErase(ctx context.Context, x EraseOptions) (*Plan[Erased]
 		if err := search.eraseAll(ctx, r, by); err != nil {
 			return err
 		}
+		if err := search.eraseKeyLinks(ctx, r, by); err != nil {
+			return err
+		}
 		return x.countKeyless(ctx, search.eraser, r)
 	}
 	plan := NewPlan(result, preview, apply)
@@ -111,6 +120,9 @@ func (o *Operator) PlanErase(ctx context.Context, x EraseOptions) (*Plan[Erased]
 	if len(traces) > 0 {
 		plan.Question = fmt.Sprintf("erase %s for good, %d of them not yet applied or sent",
 			words.Plural(len(traces)+search.more, "message", "messages"), len(pending)+search.morePending)
+	}
+	if len(traces) == 0 && result.KeyLinks {
+		plan.Question = "erase the links of this key for good, so that no search finds its messages"
 	}
 	return plan, nil
 }

@@ -34,6 +34,9 @@ func (p *Printer) erased(r operate.Erased, err error) error {
 	if len(r.Messages) == 0 {
 		p.Say("no stored message has this ordering key")
 	}
+	if r.KeyLinks && err == nil {
+		p.Say("the links by which yekbar find knows this key: %s", wouldBe(r.DryRun, "erased"))
+	}
 	if r.Keyless == nil {
 		return err
 	}

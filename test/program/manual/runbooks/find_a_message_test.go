@@ -44,4 +44,10 @@ func TestFindAMessage(t *testing.T) {
 	shop.Start(app)
 	shop.Send("order-9", oneTea)
 	page.Await("yekbar find order-9")
+
+	shop.Publish(
+		&yekbar.Message{ID: "order-10", Topic: "orders", OrderingKey: "customer-42", Payload: []byte(oneTea)},
+		&yekbar.Message{ID: "order-11", Topic: "orders", OrderingKey: "customer-42", Payload: []byte(oneTea)},
+	)
+	page.Await("yekbar find customer-42")
 }
