@@ -122,6 +122,8 @@ const (
 	inPayload difference = iota
 	inType
 	inOrigin
+	stillTheSameID // the conflict was replayed in bulk, and has got no other ID
+	copyWasApplied // the conflict was replayed in bulk, but a person has had a copy of it applied
 )
 
 // differsFrom reports whether e is the envelope of another message than stored, and why.

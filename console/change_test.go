@@ -125,7 +125,7 @@ func TestFiltersAndTicksNarrowAReplay(t *testing.T) {
 }
 
 func TestMessagesThatNeedALookAreNeverReplayedTogether(t *testing.T) {
-	for _, reason := range []string{yekbar.ReasonConflict, yekbar.ReasonBoundary, yekbar.ReasonBeyond, yekbar.ReasonUndecodable} {
+	for _, reason := range []string{yekbar.ReasonBoundary, yekbar.ReasonBeyond, yekbar.ReasonUndecodable} {
 		l := newLab(t, Config{})
 		l.dead("a", reason, "it is odd")
 		p := l.get("failures").says("never replayed together")
@@ -136,6 +136,23 @@ func TestMessagesThatNeedALookAreNeverReplayedTogether(t *testing.T) {
 		f.Fields.Set("action", "replay")
 		l.send(f)
 		l.wantAudit()
+	}
+}
+
+func TestConflictsAreReplayedTogetherOnlyByThoseWhoMayDecide(t *testing.T) {
+	l := newLab(t, Config{})
+	l.dead("a", yekbar.ReasonConflict, "it is odd")
+	l.dead("b", yekbar.ReasonConflict, "it is odd")
+	f := l.get("failures").says("Reused IDs", "First deploy a corrected Config.ID").lacks("None of them was applied").form("replay")
+
+	l.user = operator
+	l.send(f).want(http.StatusForbidden)
+	l.wantAudit()
+
+	l.user = admin
+	l.send(f).says("of 2")
+	if parked := l.held(yekbar.StateParked); len(parked) != 2 {
+		t.Errorf("%d conflicts were replayed, want 2", len(parked))
 	}
 }
 

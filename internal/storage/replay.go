@@ -40,6 +40,9 @@ type BulkReplay struct {
 	// Every is the time between the moments at which two messages become due, in the
 	// order of their positions. It also lies between the parts. 0: all are due at once.
 	Every time.Duration
+	// Conflicts also replays the messages with yekbar.ReasonConflict. They stay conflicts unless
+	// they have got a new ID: see yekbar.Consumer.ProcessHeld.
+	Conflicts bool
 }
 
 // A ReplayFilter selects batches.

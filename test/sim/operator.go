@@ -82,6 +82,12 @@ func (w *world) lookAtHeld(db *Database) (changes []change) {
 			continue
 		case c.action == "hurry":
 			c.do = func(ctx context.Context) error { return db.MakeDue(ctx, consumer, id, h.Version, person) }
+		case c.action == "replay" && h.Reason == yekbar.ReasonConflict && it.is("m") && !w.calm():
+			// Nobody has corrected Config.ID, so the conflict must die again. It stays dead for the checks.
+			r := storage.BulkReplay{Batch: batch + consumer, Consumer: consumer, Messages: map[string]yekbar.Version{id: storage.HoldVersion(h)}, End: math.MaxInt64, Conflicts: true}
+			c.action = "replay in vain"
+			c.saw = state{}
+			c.do = func(ctx context.Context) error { return changedOne(db.ReplayMany(ctx, r, person)) }
 		case c.action == "discard" || h.Reason == yekbar.ReasonConflict || taken:
 			c.action, c.do = "discard", func(ctx context.Context) error { return db.Discard(ctx, consumer, id, h.Version, person) }
 			if !w.calm() && w.random.IntN(3) == 0 {
@@ -152,7 +158,7 @@ func (w *world) changed(c change) {
 		w.violate("unseen", "a person changed %s, which a colleague had replayed meanwhile", it.name)
 	}
 	switch c.action {
-	case "hurry":
+	case "hurry", "replay in vain":
 	case "stop":
 		if it.deadAs = c.heldAs; it.done > 0 {
 			w.violate("stopped", "%s was made dead again after it was applied", it.name)

@@ -43,6 +43,9 @@ type Setup struct {
 	MostlyIdle bool `json:"mostly_idle,omitempty"`
 	// ScalesToZero is worker.Config.ScalesToZero.
 	ScalesToZero bool `json:"scales_to_zero,omitempty"`
+	// ChecksConflicts says that the worker applies a conflict of a bulk replay only under a new ID.
+	// Workers of release 62827012 apply every replayed conflict.
+	ChecksConflicts bool `json:"checks_conflicts,omitempty"`
 	// Process is the ID of the owner's process. A reader on that host can see whether it still runs.
 	Process int `json:"process,omitempty"`
 }

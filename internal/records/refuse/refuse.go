@@ -28,6 +28,14 @@ func BulkReplay(reason string) bool {
 	return !isKnown || Replay(reason, false, false) != nil
 }
 
+// BulkReplayChosen is BulkReplay for a person who has chosen this very reason. That allows the
+// conflicts of a consumer, because its worker applies only those that have got a new ID. An effect
+// keeps its ID.
+func BulkReplayChosen(reason string, isEffect bool) bool {
+	mayGetNewID := reason == yekbar.ReasonConflict && !isEffect
+	return BulkReplay(reason) && !mayGetNewID
+}
+
 // Restore says why a message must not be restored, or returns "". claim is the state of its claim,
 // or "". held is the message that is held under its ID, or nil.
 //

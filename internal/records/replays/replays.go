@@ -27,8 +27,9 @@ func Validate(r storage.BulkReplay, by yekbar.Actor) error {
 // Takes reports whether r replays h, unless the batch has replayed it before. h needs
 // only its MessageID and the fields of its HoldVersion.
 func Takes(r storage.BulkReplay, h *yekbar.HeldMessage) bool {
-	return h.State == yekbar.StateDead && h.Position <= r.End && r.Messages[h.MessageID] == storage.HoldVersion(h) &&
-		!refuse.BulkReplay(h.Reason)
+	isChosen := h.State == yekbar.StateDead && h.Position <= r.End && r.Messages[h.MessageID] == storage.HoldVersion(h)
+	isAllowed := !refuse.BulkReplay(h.Reason) || (r.Conflicts && h.Reason == yekbar.ReasonConflict)
+	return isChosen && isAllowed
 }
 
 // OtherConsumer returns the error for a batch that was begun for another consumer.

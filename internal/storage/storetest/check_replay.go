@@ -144,6 +144,10 @@ func replayUnchanged[Tx any](e *env[Tx]) {
 	e.later(time.Second)
 	e.wantDue(1, time.Hour, "z")
 	e.applyParked("a", "n")
+
+	chosen := e.bulk("b-2", 0, "conflict", "undecodable")
+	chosen.Conflicts = true
+	e.wantReplayed(chosen, "conflict")
 }
 
 func replayOnce[Tx any](e *env[Tx]) {

@@ -67,6 +67,8 @@ var plantedBugs = []plantedBug{
 	{"messages fail because their adaptive batch gave way", "attempts", "process_batch.go", "case concernsAll(err):", "case concernsAll(err), items[0].claim.Yield > 0 && errors.Is(err, ErrTransient):"},
 	{"counts are added again after a failed write", "minutes", "internal/records/minutes/totals.go", "\t\tif err := save(some); err != nil {\n", "\t\tif err := save(some); err != nil {\nt.samples = append(t.samples, t.last)\n"},
 	{"a link outlives its transaction", "links", "store/memstore/trail.go", "t.links = append(t.links,", "t.s.links = append(t.s.links,"},
+	{"a key doesn't lead to an applied message", "links", "item.go", "\tit.claim.setKeys(it.message)\n", ""},
+	{"a bulk replay applies a conflict", "twice|revived", "process_conflict.go", `replay.inBulk = entry.Batch != ""`, "replay.inBulk = false"},
 	{"a message that was claimed ahead is forgotten", "progress|liveness|leak", "worker/queue.go", "if b.ahead != nil {", "if false {"},
 	{"a batch stores only the first version of an entity", "version", "attempt_entity.go", "a.raise(ctx, session, further)", "a.raise(ctx, session, nil)"},
 	{"a message that fails in a batch leaves its version", "version", "call_handler.go", "return order, handlerCalls{attempt: a}, err", "return order, newHandlerCalls(a), err"},

@@ -11,6 +11,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/catalog/audit"
 	"github.com/yekbar-go/yekbar/internal/catalog/reasons"
 	"github.com/yekbar-go/yekbar/internal/operator/operate"
+	"github.com/yekbar-go/yekbar/internal/records/refuse"
 	"github.com/yekbar-go/yekbar/internal/text/words"
 )
 
@@ -140,6 +141,11 @@ func (p *Printer) leftOut(r *operate.Changes) {
 			why = "can't be applied as they are"
 		}
 		p.warn(fmt.Sprintf("left out: %s held as %s, which %s. Look at each: %s", messages(r.LeftOut[reason]), reason, why, p.line(list)))
+
+		isEffect := r.DueFor != nil && r.DueFor.Effect
+		if !refuse.BulkReplayChosen(reason, isEffect) {
+			p.Note("If you have corrected Config.ID or Config.Scope, add --held-as %s to replay them together.", reason)
+		}
 	}
 }
 

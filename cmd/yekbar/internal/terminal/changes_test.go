@@ -64,10 +64,10 @@ func TestReplayAllLeavesOutDoubtfulMessages(t *testing.T) {
 		c.Consumer = "c"
 		return b.run(b.PlanReplay(ctx, c, r))
 	}
-	for _, reason := range []string{yekbar.ReasonConflict, yekbar.ReasonBoundary, yekbar.ReasonBeyond} {
+	for _, reason := range []string{yekbar.ReasonBoundary, yekbar.ReasonBeyond} {
 		b.want(replay(operate.Choice{All: true, HeldAs: reason}, operate.ReplayOptions{}), "replay: 0 messages", "left out: 1 message held as "+reason)
 	}
-	b.want(replay(operate.Choice{All: true}, operate.ReplayOptions{}), "replay: 1 message\n", "held as conflict", "held as boundary", "held as beyond-window")
+	b.want(replay(operate.Choice{All: true}, operate.ReplayOptions{}), "replay: 1 message\n", "held as conflict", "add --held-as conflict", "held as boundary", "held as beyond-window")
 	b.refused(replay(operate.Choice{All: true}, operate.ReplayOptions{EvenIfApplied: true}), "name their IDs")
 	b.refused(replay(operate.Choice{IDs: []string{"sha256:raw:7"}}, operate.ReplayOptions{}), "same ID", "7 was applied at 2", "claims show c 7", "--even-if-applied")
 	b.refused(replay(operate.Choice{IDs: []string{"old"}}, operate.ReplayOptions{}), "may have taken effect", "--even-if-applied")
