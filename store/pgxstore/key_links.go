@@ -9,13 +9,14 @@ import (
 )
 
 // With Config.Links, a message with an ordering key or a subject gets links that lead from their
-// hashes to it. They are inserted by a statement of their own, which is sent together with COMMIT.
+// hashes to it. Those of a claim are inserted by a statement of their own, which is sent together
+// with COMMIT. Those of an effect or an outbox message are part of the statement that adds it.
 
-// insertKeyLinks returns the statement whose parameters are columnsOf the links.
-func insertKeyLinks() string {
+// insertKeyLinks returns the statement whose parameters begin at first, and are columnsOf the links.
+func insertKeyLinks(first int) string {
 	return `INSERT INTO {links} (` + linkColumns + `)
 SELECT *
-FROM unnest(` + linkParameters(1, "[]") + `)`
+FROM unnest(` + linkParameters(first, "[]") + `)`
 }
 
 // queueKeyLinks queues the statement that inserts links, if there are any. The caller has set

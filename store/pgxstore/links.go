@@ -15,6 +15,9 @@ import (
 // linkColumns are those of sqlvalue.Link.Values.
 const linkColumns = "id_hash, cause_hash, kind, name, message_id, cause_consumer, cause_id"
 
+// linkValues is the number of linkColumns.
+const linkValues = 7
+
 // linkParameters returns the parameters for linkColumns, from the number first on. suffix
 // follows each type.
 func linkParameters(first int, suffix string) string {
@@ -32,29 +35,41 @@ func withMessageLinks(add string, first int) string {
 	return `WITH added AS (
 ` + add + `
 RETURNING position
+),
+keys AS (
+` + insertKeyLinks(first+linkValues) + `
 )
 INSERT INTO {links} (` + linkColumns + `, outbox_position)
 SELECT ` + linkColumns + `, (SELECT array_agg(position ORDER BY position) FROM added)[n]
 FROM unnest(` + linkParameters(first, "[]") + `) WITH ORDINALITY AS l (` + linkColumns + `, n)`
 }
 
-// effectLink is the part of the statement planEffect that inserts the link of a new claim.
+// effectLink is the part of the statement planEffect that inserts the links of a new claim.
 func effectLink(first int) string {
 	return `,
 link AS (
   INSERT INTO {links} (` + linkColumns + `)
   SELECT ` + linkParameters(first, "") + `
   FROM ins
+),
+keys AS (
+` + insertKeyLinks(first+linkValues) + `
+WHERE EXISTS (SELECT FROM ins)
 )`
 }
 
-// linkArrays returns the columns of the messages' links, each as an array.
+// effectLinkArgs returns the arguments of effectLink.
+func effectLinkArgs(ctx context.Context, h *yekbar.HeldMessage) []any {
+	return append(sqlvalue.EffectLink(ctx, h).Values(), columnsOf(sqlvalue.HeldKeyLinks(h))...)
+}
+
+// linkArrays returns the columns of the messages' links, each as an array, and then those of their key links.
 func linkArrays(ctx context.Context, ms []*yekbar.Message) []any {
 	links := make([]sqlvalue.Link, len(ms))
 	for i, m := range ms {
 		links[i] = sqlvalue.MessageLink(ctx, m)
 	}
-	return columnsOf(links)
+	return append(columnsOf(links), columnsOf(sqlvalue.MessageKeyLinks(ms...))...)
 }
 
 // columnsOf returns an array for each of linkColumns.

@@ -34,7 +34,7 @@ type statements struct {
 	claimPlain   string // as claim, for a message without BEGIN and COMMIT
 	claimParked  string // consumer, ID, lock_timeout, idle timeout, token
 	replaceClaim string // as claim; Claim.Replaces
-	planEffect   string // heldArgs, lock_timeout, envelope; with links, sqlvalue.Link.Values
+	planEffect   string // heldArgs, lock_timeout, envelope; with links, effectLinkArgs
 	markAndID    string // token, idle timeout, txsetting.IdleLimit for the statements
 	fetch        string // consumer, ID
 	fetchAll     string // the same as arrays
@@ -164,7 +164,7 @@ WHERE consumer_name = $1::text AND message_id = $2::text`),
 		raiseVersions: entitysql.RaiseVersionsSQL(n),
 
 		holdRow:  r.Replace(insertHeld("")),
-		linkKeys: r.Replace(insertKeyLinks()),
+		linkKeys: r.Replace(insertKeyLinks(1)),
 
 		deleteClaim:    deleteFrom(schema.ProcessedMessages),
 		deleteResult:   deleteFrom(schema.Results),

@@ -36,11 +36,7 @@ func (s *txSession) planPostgreSQL(ctx context.Context, h *yekbar.HeldMessage, c
 		// The statement writes several tables. Only the server knows which one has refused its row.
 		return got, sqlerror.OwnTable(err), err
 	}
-
-	if s.store.cfg.Links {
-		err = s.store.insertKeyLinks(ctx, s.tx, sqlvalue.HeldKeyLinks(h))
-	}
-	return yekbar.Claimed{Fresh: true, At: at.Time}, schema.MessageLinks, err
+	return yekbar.Claimed{Fresh: true, At: at.Time}, "", nil
 }
 
 // planStatement returns the statement of planPostgreSQL. Each of its parts reads the row of an
@@ -48,7 +44,7 @@ func (s *txSession) planPostgreSQL(ctx context.Context, h *yekbar.HeldMessage, c
 //
 //  1. key_lock waits for the other transactions of the ordering key. Claim.Wait doesn't limit that.
 //  2. claim inserts the claim, and limits its wait as claimOneTextPostgreSQL does.
-//  3. held and link insert their rows, but only if the claim is new. So the effect gets its
+//  3. held and the links insert their rows, but only if the claim is new. So the effect gets its
 //     position after the lock was granted.
 //
 // For an old claim the statement returns no row, and lock_timeout stays set until
@@ -91,6 +87,15 @@ RETURNING processed_at, `+resetLockTimeout,
 			"SELECT "+typedLinkMarks,
 			"FROM claim",
 		), sqlvalue.EffectLink(ctx, h).Values()...)
+
+		if links := sqlvalue.HeldKeyLinks(h); len(links) > 0 {
+			rows, rowArgs := keyLinkRows(links, typedLinkMarks)
+			add("key_links", query.Clauses(
+				"INSERT INTO "+d.Table(schema.MessageLinks)+" ("+query.LinkColumns+")",
+				"SELECT l.*",
+				"FROM claim, (VALUES "+rows+") AS l",
+			), rowArgs...)
+		}
 	}
 
 	return query.Clauses("WITH "+strings.Join(parts, ",\n"), "SELECT "+d.Micros("processed_at"), "FROM claim"), args

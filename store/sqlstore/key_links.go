@@ -2,7 +2,6 @@ package sqlstore
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"slices"
 	"strings"
@@ -29,28 +28,25 @@ func (c *claimer) linkKeys() error {
 			links = append(links, sqlvalue.ClaimKeyLinks(claim)...)
 		}
 	}
-	return c.insertKeyLinks(c.ctx, c.tx, links)
-}
 
-// insertKeyLinks sends no statement if there are no links.
-func (s *backend) insertKeyLinks(ctx context.Context, tx *sql.Tx, links []sqlvalue.KeyLink) error {
 	for part := range slices.Chunk(links, addedAtOnce) {
-		var rows []string
-		var args []any
-		for _, l := range part {
-			rows = append(rows, "("+sqltext.Marks(linkValues)+")")
-			args = append(args, l.Values()...)
-		}
-
-		insert := query.Clauses(
-			"INSERT INTO "+s.sql.Table(schema.MessageLinks)+" ("+query.LinkColumns+")",
-			"VALUES "+strings.Join(rows, ", "),
-		)
-		if _, err := s.execIn(ctx, tx, s.sql.Rebind(insert), args...); err != nil {
+		rows, args := keyLinkRows(part, sqltext.Marks(linkValues))
+		insert := query.Clauses("INSERT INTO "+c.sql.Table(schema.MessageLinks)+" ("+query.LinkColumns+")", "VALUES "+rows)
+		if _, err := c.execIn(c.ctx, c.tx, c.sql.Rebind(insert), args...); err != nil {
 			return fmt.Errorf("record the keys of messages (Config.Links): %w", err)
 		}
 	}
 	return nil
+}
+
+// keyLinkRows returns the rows that follow VALUES, and their arguments. marks is the text of one row.
+func keyLinkRows(links []sqlvalue.KeyLink, marks string) (text string, args []any) {
+	var rows []string
+	for _, l := range links {
+		rows = append(rows, "("+marks+")")
+		args = append(args, l.Values()...)
+	}
+	return strings.Join(rows, ", "), args
 }
 
 // eraseKeyLinksOf deletes the key links of a message. Those of the outbox go with a consumer's too,

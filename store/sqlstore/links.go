@@ -2,6 +2,7 @@ package sqlstore
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/yekbar-go/yekbar"
@@ -34,15 +35,23 @@ func (s *txSession) addLinked(ctx context.Context, insert string, part sqlsize.C
 		}
 		return args
 	}
+
+	// The key links have no position.
+	keyRows, keyArgs := keyLinkRows(sqlvalue.MessageKeyLinks(part.Rows...), sqltext.Marks(linkValues)+", NULL")
+
 	if d == PostgreSQL { // one statement, and so one round trip
+		with := "WITH added AS (" + insert + " RETURNING position)"
+		if keyRows != "" {
+			with += ",\nkey_links AS (" + into + " VALUES " + keyRows + ")"
+		}
 		err := s.exec(ctx, query.Clauses(
-			"WITH added AS ("+insert+" RETURNING position)",
+			with,
 			into,
 			"SELECT "+query.LinkColumns+", m.position",
 			"FROM (VALUES "+rows(typedLinkMarks+", ?::pg_catalog.int8")+") AS l ("+query.LinkColumns+", n)",
 			"JOIN (SELECT position, pg_catalog.row_number() OVER (ORDER BY position) AS n FROM added) m USING (n)",
 			"ORDER BY n",
-		), append(part.Args, argsWith(func(i int64) []any { return []any{i + 1} })...)...)
+		), slices.Concat(part.Args, keyArgs, argsWith(func(i int64) []any { return []any{i + 1} }))...)
 		if err != nil {
 			return s.failed(what, schema.OutboxMessages, err)
 		}
@@ -62,7 +71,12 @@ func (s *txSession) addLinked(ctx context.Context, insert string, part sqlsize.C
 	if d == SQLite {
 		offset, position = "? + ?", position-int64(n-1)
 	}
-	err = s.exec(ctx, query.Clauses(into, "VALUES "+rows(sqltext.Marks(linkValues)+", "+offset)), argsWith(func(i int64) []any { return []any{position, i} })...)
+	values := rows(sqltext.Marks(linkValues) + ", " + offset)
+	if keyRows != "" {
+		values += ", " + keyRows
+	}
+	args := append(argsWith(func(i int64) []any { return []any{position, i} }), keyArgs...)
+	err = s.exec(ctx, query.Clauses(into, "VALUES "+values), args...)
 	if err != nil {
 		return s.failed(what+", with their links (Config.Links)", schema.MessageLinks, err)
 	}

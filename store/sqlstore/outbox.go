@@ -82,12 +82,6 @@ func (s *txSession) AddOutbox(ctx context.Context, a outboxtable.Addition) error
 			return s.failed("add messages to the outbox", schema.OutboxMessages, err)
 		}
 	}
-
-	if s.store.cfg.Links {
-		if err := s.store.insertKeyLinks(ctx, s.tx, sqlvalue.MessageKeyLinks(a.Messages...)); err != nil {
-			return s.failed("add messages to the outbox", schema.MessageLinks, err)
-		}
-	}
 	s.ringAfterCommit()
 	return nil
 }

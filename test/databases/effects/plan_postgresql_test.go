@@ -58,7 +58,8 @@ func TestPlanCostsOneStatement(t *testing.T) {
 
 				w.wantRows("yekbar.held_messages", planned)
 				if c.links {
-					w.wantRows("yekbar.message_links", planned)
+					w.wantRows("yekbar.message_links WHERE kind = 'effect'", planned)
+					w.wantRows("yekbar.message_links WHERE kind = 'claim-key'", planned/2)
 				}
 			})
 		})
@@ -132,7 +133,7 @@ func TestPlanKeepsTheHandlersLockTimeout(t *testing.T) {
 			return nil
 		}))
 		w.wantRows("yekbar.held_messages WHERE payload = '10'", 1)
-		w.wantRows("yekbar.message_links", 1)
+		w.wantRows("yekbar.message_links", 2) // for its cause, and for its key
 	})
 }
 
