@@ -1,14 +1,17 @@
 package memstore
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/yekbar-go/yekbar"
 )
+
+// A timerChange is a call of SetTimer or CancelTimer.
+type timerChange struct {
+	key   claimKey
+	timer *yekbar.HeldMessage // nil cancels the timer
+}
 
 // SetTimer implements storage.Session.
 func (s session) SetTimer(ctx context.Context, h *yekbar.HeldMessage) error {
@@ -51,10 +54,7 @@ func (t *Tx) tryChangeTimer(k claimKey, h *yekbar.HeldMessage) (released <-chan 
 		return f.landed, nil
 	}
 
-	if t.timers == nil {
-		t.timers = map[claimKey]*yekbar.HeldMessage{}
-	}
-	t.timers[k] = h
+	t.timers = append(t.timers, timerChange{k, h})
 	return nil, nil
 }
 
@@ -66,19 +66,15 @@ func (t *Tx) unlockTimers() {
 }
 
 // changeTimers makes a committed transaction's timers visible. The caller holds the lock.
-func (s *backend) changeTimers(timers map[claimKey]*yekbar.HeldMessage) {
-	byName := func(a, b claimKey) int {
-		return cmp.Or(cmp.Compare(a.consumer, b.consumer), cmp.Compare(a.messageID, b.messageID))
-	}
-
-	for _, k := range slices.SortedFunc(maps.Keys(timers), byName) {
-		switch h := timers[k]; {
-		case h != nil:
-			s.claims[k] = claim{state: yekbar.StateParked, at: s.now()}
-			s.writeHeld(k, h)
-		case s.claims[k].state != yekbar.StateApplied:
-			delete(s.claims, k)
-			delete(s.held, k)
+func (s *backend) changeTimers(changes []timerChange) {
+	for _, c := range changes {
+		switch {
+		case c.timer != nil:
+			s.claims[c.key] = claim{state: yekbar.StateParked, at: s.now()}
+			s.writeHeld(c.key, c.timer)
+		case s.claims[c.key].state != yekbar.StateApplied:
+			delete(s.claims, c.key)
+			delete(s.held, c.key)
 		}
 	}
 }

@@ -55,7 +55,9 @@ func (s *backend) UnorderedKeys(ctx context.Context, consumer string, keys []str
 		var key string
 		var p storage.Positions
 		err := rows.Scan(query.Encoded(&key), &p.First, &p.Last)
-		found[key] = p
+		if slices.Contains(keys, key) {
+			found[key] = p
+		}
 		return err
 	}
 
@@ -65,11 +67,12 @@ func (s *backend) UnorderedKeys(ctx context.Context, consumer string, keys []str
 			args = append(args, sqlvalue.EncodeText(key))
 		}
 
+		// MariaDB and MySQL ignore spaces at the end of a text. The length keeps such keys apart.
 		err := s.read(ctx, add, query.Clauses(
 			"SELECT h.ordering_key, MIN(h.position), MAX(h.position)",
 			s.parkedOf("?"),
 			"  AND NOT h.ordered AND h.ordering_key IN ("+sqltext.Marks(len(some))+")",
-			"GROUP BY h.ordering_key",
+			"GROUP BY h.ordering_key, LENGTH(h.ordering_key)",
 		), args...)
 		if err != nil {
 			return nil, fmt.Errorf("sqlstore: read the ordering keys of the parked messages of consumer %q: %w", consumer, err)

@@ -38,7 +38,7 @@ func checks[Tx any]() []check[Tx] {
 	return slices.Concat(
 		claimChecks[Tx](), raceChecks[Tx](), entityChecks[Tx](), handlerChecks[Tx](), batchChecks[Tx](), failureChecks[Tx](), blameChecks[Tx](), contextChecks[Tx](),
 		boundaryChecks[Tx](), bindChecks[Tx](), holdChecks[Tx](), parkAllChecks[Tx](), standInChecks[Tx](), versionChecks[Tx](), ignoredChecks[Tx](), envelopeChecks[Tx](), heldChecks[Tx](), dueChecks[Tx](), attemptChecks[Tx](), scheduleChecks[Tx](),
-		outboxChecks[Tx](), outboxQueueChecks[Tx](), effectChecks[Tx](), effectCallChecks[Tx](), effectOperatorChecks[Tx](),
+		outboxChecks[Tx](), outboxQueueChecks[Tx](), effectChecks[Tx](), effectCallChecks[Tx](), effectOperatorChecks[Tx](), timerChecks[Tx](),
 		operatorChecks[Tx](), publicChecks[Tx](), byHandChecks[Tx](), surveyChecks[Tx](), auditChecks[Tx](), eraseChecks[Tx](), replayChecks[Tx](), bulkChecks[Tx](), retentionChecks[Tx](), registryChecks[Tx](), minuteChecks[Tx](), rateChecks[Tx](), statementChecks[Tx](), schemaChecks[Tx](), mapChecks[Tx](), trailChecks[Tx](),
 	)
 }

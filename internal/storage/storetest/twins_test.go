@@ -26,7 +26,7 @@ type twin struct {
 // that are named with it, and each check needs a wrong store that fails it.
 func TestTwins(t *testing.T) {
 	twins := slices.Concat(claimTwins, entityTwins, attemptTwins, boundaryTwins, sessionTwins, holdTwins, parkAllTwins, versionTwins, dueTwins, heldTwins, countTwins, clearTwins,
-		operatorTwins, publicTwins, byHandTwins, replayTwins, bulkTwins, eraseTwins, surveyTwins, retentionTwins, registryTwins, minuteTwins, rateTwins, renewalTwins, destinationTwins, failureCountTwins, scheduleTwins, statementTwins, schemaTwins, outboxTwins, outboxQueueTwins, effectTwins, alarmTwins, trailTwins)
+		operatorTwins, publicTwins, byHandTwins, replayTwins, bulkTwins, eraseTwins, surveyTwins, retentionTwins, registryTwins, minuteTwins, rateTwins, renewalTwins, destinationTwins, failureCountTwins, scheduleTwins, statementTwins, schemaTwins, outboxTwins, outboxQueueTwins, effectTwins, timerTwins, alarmTwins, trailTwins)
 	proven := map[string]bool{}
 	for _, w := range twins {
 		for _, name := range w.caught {
