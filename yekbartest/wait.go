@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -90,41 +91,59 @@ func look(ctx context.Context, services []Service) (all []*progress.Parts, sum p
 		all = append(all, parts)
 	}
 
-	for _, parts := range all {
-		// An error may pass, as when a test has stopped the database. It is reported if it lasts.
-		if err := lookAt(ctx, parts, &sum); err != nil {
-			sum.Busy = cmp.Or(sum.Busy, err.Error())
-		}
+	// An error may pass, as when a test has stopped the database. It is reported if it lasts.
+	if err := lookAt(ctx, all, &sum); err != nil {
+		sum.Busy = cmp.Or(sum.Busy, err.Error())
 	}
 	return all, sum, nil
 }
 
-// lookAt adds the state of one service to sum.
-func lookAt(ctx context.Context, parts *progress.Parts, sum *progress.State) error {
-	if parts.HasRelay {
+// lookAt adds the state of the services to sum.
+func lookAt(ctx context.Context, all []*progress.Parts, sum *progress.State) error {
+	var workers []progress.Worker
+	for _, parts := range all {
+		workers = append(workers, parts.Workers...)
+		if !parts.HasRelay {
+			continue
+		}
+
 		parts.Store.OutboxBell().RingRelays()
 		due, err := outboxHasDue(ctx, parts.Store)
 		if err != nil {
 			return err
 		}
 		if due {
-			sum.Busy = cmp.Or(sum.Busy, "the outbox has messages that the relay has not published")
+			sum.Busy = "the outbox has messages that the relay has not published"
 		}
 	}
 
-	for _, w := range parts.Workers {
-		state, err := w.Look(ctx)
-		if err != nil {
+	if err := lookAtWorkers(ctx, workers, sum); err != nil || sum.Busy != "" {
+		return err
+	}
+
+	for _, parts := range all {
+		if err := recallOverdueTimers(ctx, parts.Store); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// lookAtWorkers asks all workers at once, because each waits for its database or its broker.
+func lookAtWorkers(ctx context.Context, workers []progress.Worker, sum *progress.State) error {
+	states := make([]progress.State, len(workers))
+	errs := make([]error, len(workers))
+	var looking sync.WaitGroup
+	for i, w := range workers {
+		looking.Go(func() { states[i], errs[i] = w.Look(ctx) })
+	}
+	looking.Wait()
+
+	for _, state := range states {
 		sum.Busy = cmp.Or(sum.Busy, state.Busy)
 		sum.Events += state.Events
 	}
-
-	if sum.Busy != "" {
-		return nil
-	}
-	return recallOverdueTimers(ctx, parts.Store)
+	return cmp.Or(errs...)
 }
 
 // outboxHasDue reports whether the relay has a message to publish now.
