@@ -6,6 +6,7 @@
 //	make bench-peers BENCHFLAGS="--kills 10"
 //	make bench-pairs BENCHFLAGS="--only hand-written,yekbar"
 //	make bench-pairs BENCHFLAGS="--only yekbar --against 62827012"
+//	make bench-timers
 //
 // For each message a contestant records that it was handled, changes rows,
 // commits and acknowledges. All have the same number of database connections.
@@ -26,4 +27,13 @@
 // message has its own row, so the counts are exact. The time includes the last process's start.
 //
 // With --against, the worker of an earlier commit takes turns with the others, on today's tables.
+//
+// With --timers, all work in the benchmark's process, with one pool and one database. A move is a
+// transaction that gives a random timer a later time. Neither Yekbar's service nor River's client
+// runs meanwhile, and the IDs of River's jobs are kept in memory. After each turn, the table must
+// have as many timers as before, and the moved ones must have their new time.
+//
+// Then a service with default settings runs beside the waiting timers. Its consumer sets a timer
+// for each message from NATS, and the timer's handler inserts a row. A timer is late from its due
+// time to the call of that handler, at 100 timers a second. Each must fire once, and not early.
 package main

@@ -32,6 +32,12 @@ Usage:
         Kills each contestant N times with SIGKILL and counts lost and doubled
         orders. Every tenth order is published twice, and the handler fails for
         one in a hundred, once in each process.
+    peers --timers N,N [--rounds N] [--steady TIME] [--messages N] [--clients N]
+          [--json]
+        Fills tables with N waiting timers. Yekbar, River and hand-written SQL
+        move them in turns, each for the time of --steady. Then a service shows
+        how late its timers fire, and how fast a burst of --messages timers
+        does. The user needs the right to run CHECKPOINT.
 
 YEKBAR_TEST_POSTGRES and YEKBAR_TEST_NATS are the servers' URLs. Each turn
 creates a database and a stream, so the user needs the right to create databases.
@@ -60,7 +66,7 @@ type servers struct{ postgres, nats string }
 
 type options struct {
 	rounds, messages, kills int
-	clients                 []int
+	clients, timers         []int
 	steady                  time.Duration
 	rate                    float64 // orders a second of the steady part; 0: half load
 	contestants             []contestant
@@ -110,6 +116,8 @@ func measure(ctx context.Context, s servers, o options, stdout, stderr io.Writer
 	switch {
 	case o.kills > 0:
 		report, err = killAll(ctx, s, o, stderr)
+	case o.timers != nil:
+		report, err = raceTimers(ctx, s, o, stderr)
 	case o.from != nil:
 		report, err = readSaved(o.from, o.contestants)
 	default:
@@ -140,10 +148,14 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	flags.SetOutput(stderr)
 	flags.IntVar(&o.rounds, "rounds", 5, "how many rounds to measure")
 	flags.IntVar(&o.messages, "messages", 5000, "`orders` of a turn; fast contestants get more, slow ones fewer")
-	flags.StringVar(&clients, "clients", "8,32", "how many orders are handled at a time, and how many connections a contestant has; --kills uses the first number")
+	flags.StringVar(&clients, "clients", "8,32", "how many orders are handled at a time, and how many connections a contestant has; --kills and --timers use the first number")
 	flags.DurationVar(&o.steady, "steady", 2*time.Second, "how long orders come at half load; 0: skip this part")
 	flags.Float64Var(&o.rate, "rate", 0, "orders a second of that part; 0: half load")
 	flags.IntVar(&o.kills, "kills", 0, "how often to kill each contestant, instead of measuring")
+	flags.Func("timers", "comma-separated `numbers` of waiting timers, to measure timers instead of orders", func(numbers string) (err error) {
+		o.timers, err = list(numbers, parseTimers)
+		return err
+	})
 	flags.StringVar(&only, "only", "", "comma-separated `names` of contestants")
 	flags.StringVar(&o.against, "against", "", "add Yekbar's contestants as this `commit` has them, 62827012 or later; it needs git and a clone")
 	flags.StringVar(&work, "work", workloads[0].name, "comma-separated `names` of workloads")
@@ -191,12 +203,23 @@ func parse(args []string, stderr io.Writer) (options, error) {
 		return o, fmt.Errorf("--kills is %d, want 0 to a tenth of --messages", o.kills)
 	case o.kills > 0 && (o.chart != "" || o.from != nil || latencies != "0" || work != workloads[0].name):
 		return o, errors.New("--kills can't be combined with --chart, --from, --latency or --work")
+	case o.timers != nil && !onlyGiven(flags, "timers", "rounds", "steady", "messages", "clients", "json"):
+		return o, errors.New("--timers can be combined only with --rounds, --steady, --messages, --clients and --json")
+	case o.timers != nil && o.steady < 100*time.Millisecond:
+		return o, fmt.Errorf("--steady is %v, want at least 100ms with --timers", o.steady)
 	case o.against != "" && o.from != nil:
 		return o, errors.New("--against can't be combined with --from, which measures nothing")
 	case o.chart != "" && !slices.ContainsFunc(o.contestants, func(c contestant) bool { return c.name == reference }):
 		return o, fmt.Errorf("--chart shows ratios to %s: add it to --only", reference)
 	}
 	return o, nil
+}
+
+// onlyGiven reports whether the command line has no other flags than these.
+func onlyGiven(flags *flag.FlagSet, names ...string) bool {
+	only := true
+	flags.Visit(func(f *flag.Flag) { only = only && slices.Contains(names, f.Name) })
+	return only
 }
 
 // list parses each of the comma-separated values of a flag.

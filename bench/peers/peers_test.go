@@ -159,6 +159,7 @@ func TestWrongFlags(t *testing.T) {
 	for _, args := range [][]string{
 		{"--only", "nobody"}, {"--clients", "0"}, {"--clients", "8,"}, {"--rounds", "0"}, {"--messages", "9"}, {"--kills", "1000"}, {"more"}, {"--unknown"},
 		{"--work", "none"}, {"--latency", "1"}, {"--latency", "-1ms"}, {"--kills", "1", "--latency", "1ms"}, {"--chart", "x.svg", "--only", "yekbar"},
+		{"--timers", "5"}, {"--timers", "1000", "--only", "river"}, {"--timers", "1000", "--steady", "0"},
 	} {
 		var complaint bytes.Buffer
 		if status := run(args, io.Discard, &complaint); status != exitUsage || complaint.Len() == 0 {
@@ -167,5 +168,25 @@ func TestWrongFlags(t *testing.T) {
 	}
 	if status := run([]string{"--help"}, io.Discard, io.Discard); status != 0 {
 		t.Errorf("peers --help returned status %d, want 0", status)
+	}
+}
+
+// A ratio is the median of the rounds' ratios, and not the ratio of the medians.
+func TestTimerTable(t *testing.T) {
+	others := []float64{1000, 100, 3000}
+	r := timerReport{Sizes: []timerTrial{{
+		Waiting: 1_000_000,
+		Moves:   map[string][]float64{bySet: {4000, 200, 3000}, byCancel: others, byDelete: others, byUpdate: others},
+		Late:    []float64{100, 1250, 500},
+		Bursts:  []float64{900},
+	}}}
+	var table strings.Builder
+	if err := r.markdown(&table); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"fsync", "| 1,000,000 |", "`Set` | 3,000 (200–4,000) |", "cancel and insert | 2.00 (1.00–4.00) |", "| 0.50, 1.25 |"} {
+		if !strings.Contains(table.String(), want) {
+			t.Errorf("the table lacks %q:\n%s", want, &table)
+		}
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
+const notDurable = "; **fsync or synchronous_commit is off: these rates are not those of durable commits**"
+
 // A raceReport has a line for each contestant and heat.
 type raceReport struct {
 	Server   string `json:"server"`
@@ -110,7 +112,7 @@ func (r *raceReport) markdown(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s; %s. %d rounds, medians", r.Server, r.Versions, r.Rounds)
 	if !r.Durable {
-		b.WriteString("; **fsync or synchronous_commit is off: these rates are not those of durable commits**")
+		b.WriteString(notDurable)
 	}
 	b.WriteString("\n")
 	for _, lines := range groupBy(r.Lines, func(l line) any { return l.task() + l.distance() }) {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/riverqueue/river"
 	"github.com/riverqueue/river/riverdriver/riverpgxv5"
 	"github.com/riverqueue/river/rivermigrate"
@@ -72,7 +73,16 @@ type riverQueue struct {
 }
 
 func riverJobs(ctx context.Context, s *site) (queue, error) {
-	driver := riverpgxv5.New(s.pool)
+	client, err := migrateRiver(ctx, s.pool)
+	if err != nil {
+		return nil, err
+	}
+	return &riverQueue{s, client}, nil
+}
+
+// migrateRiver creates River's tables, and returns a client that works no jobs.
+func migrateRiver(ctx context.Context, pool *pgxpool.Pool) (*river.Client[pgx.Tx], error) {
+	driver := riverpgxv5.New(pool)
 	migrator, err := rivermigrate.New(driver, nil)
 	if err != nil {
 		return nil, err
@@ -80,11 +90,7 @@ func riverJobs(ctx context.Context, s *site) (queue, error) {
 	if _, err := migrator.Migrate(ctx, rivermigrate.DirectionUp, nil); err != nil {
 		return nil, err
 	}
-	client, err := river.NewClient(driver, &river.Config{})
-	if err != nil {
-		return nil, err
-	}
-	return &riverQueue{s, client}, nil
+	return river.NewClient(driver, &river.Config{})
 }
 
 func (q *riverQueue) publish(ctx context.Context, orders []order) error {

@@ -19,10 +19,16 @@ func TestMain(m *testing.M) { os.Exit(servers.Main(m)) }
 // most is how long a run of the program may take.
 const most = 5 * time.Minute
 
-// bench runs the program and decodes its JSON into report.
+// bench is run for a long test.
 func bench(t *testing.T, report any, args ...string) {
 	t.Helper()
 	servers.Long(t)
+	run(t, report, args...)
+}
+
+// run runs the program and decodes its JSON into report.
+func run(t *testing.T, report any, args ...string) {
+	t.Helper()
 	postgres, nats := servers.PostgreSQL(t), servers.NATS(t)
 	ctx, cancel := context.WithTimeout(t.Context(), most)
 	defer cancel()
@@ -83,6 +89,31 @@ func TestEachWorkloadBehindTheProxy(t *testing.T) {
 	for _, l := range report.Lines {
 		if own, ok := map[string]float64{"hand-written": 3, "hand-tuned": 2}[l.Name]; ok && math.Round(l.RoundTrips) != own+statements[l.Workload] {
 			t.Errorf("%s has %.2f round trips a message of the workload %s, want %v", l.Name, l.RoundTrips, l.Workload, own+statements[l.Workload])
+		}
+	}
+}
+
+// The program fails by itself if a timer is not moved, is lost, or fires early or twice.
+func TestTimersAreMovedAndFire(t *testing.T) {
+	var report struct {
+		Sizes []struct {
+			Moves  map[string][]float64
+			Late   []float64 `json:"late_ms"`
+			Bursts []float64
+		}
+	}
+	run(t, &report, "--timers", "1000", "--rounds", "1", "--steady", "200ms", "--messages", "100", "--clients", "4")
+	if len(report.Sizes) != 1 {
+		t.Fatalf("the report has %d sizes, want 1", len(report.Sizes))
+	}
+
+	got := report.Sizes[0]
+	if len(got.Moves) != 4 || len(got.Late) != 20 || len(got.Bursts) != 1 {
+		t.Errorf("the report has %d movers, %d late timers and %d bursts, want 4, 20 and 1", len(got.Moves), len(got.Late), len(got.Bursts))
+	}
+	for name, rates := range got.Moves {
+		if len(rates) != 1 || rates[0] <= 0 {
+			t.Errorf("%s has the rates %v, want one above 0", name, rates)
 		}
 	}
 }
