@@ -115,6 +115,7 @@ var reasonTexts = map[string]string{
 	yekbar.ReasonBehindKey:   tr("It waits for an earlier message of its ordering key"),
 	yekbar.ReasonReplayed:    tr("A person has replayed it"),
 	yekbar.ReasonPlanned:     tr("A transaction has planned this call"),
+	yekbar.ReasonTimer:       tr("A transaction has set this timer"),
 	yekbar.ReasonNearLimit:   tr("The broker would soon have given it up"),
 	yekbar.ReasonMadeWay:     tr("It held up the acknowledgements of later messages"),
 	yekbar.ReasonSlowTenant:  tr("It waits because other messages of its tenant hang"),

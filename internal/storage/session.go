@@ -49,9 +49,9 @@ type Session interface {
 	// the ID has: a parked or dead message, or the claim of a timer that has fired. h.Delay must
 	// not be negative.
 	//
-	// SetTimer and CancelTimer first lock the claim, also if there is none yet. So they wait for
-	// each other, and for a transaction that fires the timer. Claim.Wait doesn't limit that. The
-	// store may send them to the database together with COMMIT. Then COMMIT returns their error.
+	// SetTimer and CancelTimer wait for each other, also if there is no timer yet, and for a
+	// transaction that fires the timer. Claim.Wait doesn't limit that. The store may send them to
+	// the database together with COMMIT. Then COMMIT returns their error.
 	SetTimer(ctx context.Context, h *yekbar.HeldMessage) error
 	// CancelTimer deletes a parked or dead timer, and its claim. The claim of a timer that has fired stays.
 	CancelTimer(ctx context.Context, consumer, messageID string) error

@@ -64,6 +64,9 @@ func (s *backend) Restore(ctx context.Context, consumer, messageID string, by ye
 			return err
 		}
 		if !claimed {
+			if err := refuse.RestoreUnclaimed(h); err != nil {
+				return err
+			}
 			old = claim{fingerprint: slices.Clone(h.Fingerprint), envelope: h.Envelope(), at: s.now()}
 		}
 		old.state = h.State

@@ -136,6 +136,10 @@ func (t *transaction) discarded(consumer, messageID string) (*yekbar.HeldMessage
 // claimAgain claims a message that was forgotten. It fails if the message was
 // delivered again since then.
 func (t *transaction) claimAgain(h *yekbar.HeldMessage) error {
+	if err := refuse.RestoreUnclaimed(h); err != nil {
+		return err
+	}
+
 	claimed, err := t.claim([]yekbar.Claim{{Consumer: h.Consumer, MessageID: h.MessageID, Fingerprint: h.Fingerprint, Envelope: h.Envelope(), Wait: defaultWait}}, h.State)
 	if err == nil && !claimed[0].Fresh {
 		err = fmt.Errorf("%w: it was delivered again meanwhile", yekbar.ErrNotDiscarded)

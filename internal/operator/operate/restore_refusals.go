@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -42,8 +43,15 @@ func (o *Operator) restoreRefusals(ctx context.Context, consumer string, ids []s
 	return refusals, o.refuseByClaims(ctx, consumer, ids, refusals)
 }
 
-// refuseByClaims adds a refusal for each message that is held or applied.
+// refuseByClaims adds a refusal for each message that is held or applied, and for each timer
+// without a claim.
 func (o *Operator) refuseByClaims(ctx context.Context, consumer string, ids []string, refusals map[string]string) error {
+	all, err := o.store.ListConsumers(ctx)
+	if err != nil {
+		return err
+	}
+	areTimers := slices.ContainsFunc(all, func(c yekbar.ConsumerStatus) bool { return c.Name == consumer && IsTimer(c) })
+
 	keys := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !lookup.CanBeKey(id) })
 	for part := range slices.Chunk(keys, perTransaction) {
 		records, err := o.store.Trail().Records(ctx, consumer, part)
@@ -51,6 +59,11 @@ func (o *Operator) refuseByClaims(ctx context.Context, consumer string, ids []st
 			return err
 		}
 
+		for _, id := range part {
+			if areTimers && records[id].State == "" {
+				refusals[id] = cmp.Or(refusals[id], refuse.CancelledTimer)
+			}
+		}
 		for id, record := range records {
 			var held *yekbar.HeldMessage
 			if record.HeldAs != "" {

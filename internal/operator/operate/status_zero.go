@@ -66,13 +66,15 @@ func (o *Operator) lastWorkers(ctx context.Context, of []*Consumer) (map[string]
 }
 
 // mayBeOverdue reports whether a parked message could have been handled more than WakeWithin ago.
-// With too many messages to read, it says yes.
+// With too many messages to read, it says yes, unless they are timers.
 func (o *Operator) mayBeOverdue(ctx context.Context, now time.Time, c *Consumer) (bool, error) {
 	if c.Parked == 0 || c.Paused != nil {
 		return false, nil
 	}
 	if c.Parked+c.Dead >= StatusSample {
-		return true, nil
+		// Many timers are usual, and their age counts from their due time.
+		timersAreInTime := c.Timer && (c.OldestParked.IsZero() || now.Sub(c.OldestParked.Time) <= WakeWithin)
+		return !timersAreInTime, nil
 	}
 
 	// Only the first message of an ordering key can run. It is the last one in this list.

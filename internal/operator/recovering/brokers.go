@@ -67,10 +67,11 @@ func (x *recoverer) findReaders(ctx context.Context) error {
 	return nil
 }
 
-// matchBrokers returns the consumers that are no effects, and the brokers of the options by
+// matchBrokers returns the consumers that are neither effects nor timers, and the brokers of the options by
 // consumer. It checks the names that the person has given.
 func (x *recoverer) matchBrokers() ([]yekbar.ConsumerStatus, map[string]broker.Source, error) {
-	consumers := slices.DeleteFunc(slices.Clone(x.consumers), operate.IsEffect)
+	hasNoBroker := func(c yekbar.ConsumerStatus) bool { return operate.IsEffect(c) || operate.IsTimer(c) }
+	consumers := slices.DeleteFunc(slices.Clone(x.consumers), hasNoBroker)
 	sources := map[string]broker.Source{}
 	for _, b := range x.options.Brokers {
 		name, err := b.consumer(x.consumers)

@@ -21,6 +21,8 @@
 // [Options.SameKeysSince]. Every step may be repeated. Between the runs, package recovery keeps the
 // state in the audit log, where the workers read it too.
 //
+// A recovery neither waits for timers nor changes them. Package timers deals with a restore itself.
+//
 // [PlanCancel] ends a recovery that was begun by mistake. [PlanNothingRestored] ends a worker's
 // false alarm. [PlanRewind] rewinds the broker of one consumer, and leaves the effects alone.
 package recovering

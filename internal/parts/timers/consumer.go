@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/catalog/headers"
 	"github.com/yekbar-go/yekbar/internal/parts/progress"
 	"github.com/yekbar-go/yekbar/internal/storage"
 )
@@ -35,7 +36,7 @@ type backlogMark struct {
 	lastKeyless *int64
 }
 
-// judge raises the verdicts about timers that must wait for this consumer. They were due at now.
+// judge adds the verdicts about timers that must wait for this consumer. They were due at now.
 func (c *consumer) judge(ctx context.Context, timers []*yekbar.HeldMessage, now time.Time, verdicts map[*yekbar.HeldMessage]verdict) error {
 	// A message goes from the broker to the database, so the broker is asked first.
 	handled, err := c.handledMarks(ctx, timers, now)
@@ -58,7 +59,7 @@ func (c *consumer) judge(ctx context.Context, timers []*yekbar.HeldMessage, now 
 			continue
 		}
 		if slices.ContainsFunc(keysOf(h), held.has) {
-			verdicts[h] = max(verdicts[h], awaitsKey)
+			verdicts[h] = awaitsKey
 		}
 
 		// From now on, this mark serves the timers of the older marks too.
@@ -169,7 +170,7 @@ func (c *consumer) readHeldKeys(ctx context.Context, timers []*yekbar.HeldMessag
 // and that of the message which has set it.
 func keysOf(h *yekbar.HeldMessage) []string {
 	keys := []string{h.Message.OrderingKey}
-	if key := h.Message.Header.Get(keyHeader); key != "" {
+	if key := h.Message.Header.Get(headers.TimerKey); key != "" {
 		keys = append(keys, key)
 	}
 	return keys

@@ -12,7 +12,7 @@
 //
 // # Why a timer fires once, or not at all
 //
-// Set, Cancel and the firing all lock the claim first, so they commit one after the other. The
+// Set, Cancel and the firing all lock the timer's rows, so they commit one after the other. The
 // firing changes the claim from parked to applied, in the handler's transaction. It does so only if
 // the held message still has the version that the worker has leased. Set changes that version, and
 // Cancel deletes the message.

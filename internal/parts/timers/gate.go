@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/catalog/headers"
 	"github.com/yekbar-go/yekbar/internal/records/survey"
 	"github.com/yekbar-go/yekbar/internal/storage"
-	"github.com/yekbar-go/yekbar/internal/storage/settings"
 )
 
 // A timer whose key has a held message is looked at again after a quarter of the time that it is
@@ -32,7 +32,7 @@ func newGate(store storage.Backend, workers Consumers) *gate {
 	return &gate{store: store, workers: workers, consumers: map[string]*consumer{}, recoveries: &recoveryWatch{store: store}}
 }
 
-// A verdict says whether a timer waits. A higher one outweighs a lower one.
+// A verdict says whether a timer waits.
 type verdict int
 
 const (
@@ -90,7 +90,7 @@ func (g *gate) judge(ctx context.Context, leased []*yekbar.HeldMessage, now time
 	verdicts := map[*yekbar.HeldMessage]verdict{}
 	bySetter := map[string][]*yekbar.HeldMessage{}
 	for _, h := range leased {
-		setter := h.Message.Header.Get(consumerHeader)
+		setter := h.Message.Header.Get(headers.TimerConsumer)
 		switch {
 		case h.Reason != yekbar.ReasonTimer:
 			// It has passed the gate and failed, or a person wants it to fire.
@@ -103,47 +103,55 @@ func (g *gate) judge(ctx context.Context, leased []*yekbar.HeldMessage, now time
 
 	for _, setter := range slices.Sorted(maps.Keys(bySetter)) {
 		timers := bySetter[setter]
-		names, canTell, err := g.standsFor(ctx, setter)
-		if err != nil {
-			return nil, err
-		}
+		name, err := g.presentName(ctx, setter)
+		_, isHere := g.workers[name]
 
-		if !canTell || g.recoveries.awaitsRewind {
+		switch {
+		case err != nil, name == "":
+		case isHere && !g.recoveries.awaitsRewind:
+			err = g.consumer(name).judge(ctx, timers, now, verdicts)
+		default:
+			// Only a process that has the consumer can tell how far it has come.
 			for _, h := range timers {
 				verdicts[h] = awaitsConsumer
 			}
-			continue
 		}
-		for _, name := range names {
-			if err := g.consumer(name).judge(ctx, timers, now, verdicts); err != nil {
-				return nil, err
-			}
+		if err != nil {
+			return nil, err
 		}
 	}
 	return verdicts, nil
 }
 
-// standsFor returns the consumers of this process that a timer must wait for, if setter has set it.
-// canTell is false if the timer is left to a process that has its consumer.
-func (g *gate) standsFor(ctx context.Context, setter string) (names []string, canTell bool, err error) {
-	if _, isHere := g.workers[setter]; isHere {
-		return []string{setter}, true, nil
+// presentName returns the name that a consumer has now. It is "" if a person has confirmed that the
+// consumer is removed, so that it handles no message any more.
+func (g *gate) presentName(ctx context.Context, name string) (string, error) {
+	if _, isHere := g.workers[name]; isHere {
+		return name, nil
 	}
 
-	// Any consumer may be the one that had a former name.
-	by, paused, err := g.store.Paused(ctx, setter)
-	if err != nil || (paused && by == settings.Renamed()) {
-		return slices.Sorted(maps.Keys(g.workers)), len(g.workers) > 0, err
+	renamed, err := g.store.Trail().Consumers(ctx)
+	if err != nil {
+		return "", err
+	}
+	for _, c := range renamed {
+		if slices.Contains(c.FormerNames, name) {
+			name = c.Name
+		}
+	}
+	if _, isHere := g.workers[name]; isHere {
+		return name, nil
 	}
 
-	// A consumer that a person has confirmed as removed handles no message any more.
 	all, err := g.store.ListConsumers(ctx)
-	i := slices.IndexFunc(all, func(c yekbar.ConsumerStatus) bool { return c.Name == setter })
+	i := slices.IndexFunc(all, func(c yekbar.ConsumerStatus) bool { return c.Name == name })
 	if err != nil || i < 0 {
-		return nil, false, err
+		return name, err
 	}
-	removed, err := survey.RemovedSince(ctx, g.store, setter, all[i].SeenAt)
-	return nil, removed, err
+	if removed, err := survey.RemovedSince(ctx, g.store, name, all[i].SeenAt); removed || err != nil {
+		return "", err
+	}
+	return name, nil
 }
 
 func (g *gate) consumer(name string) *consumer {

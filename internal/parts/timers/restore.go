@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/catalog/headers"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
 	"github.com/yekbar-go/yekbar/internal/storage"
 )
@@ -63,7 +64,7 @@ func (r *recoveryWatch) markFor(m *yekbar.Message) string {
 
 func mayHaveFired(m *yekbar.Message, s *recovery.State) bool {
 	// Without the header, the timer counts as very old.
-	setAt, _ := time.Parse(time.RFC3339Nano, m.Header.Get(setAtHeader))
+	setAt, _ := time.Parse(time.RFC3339Nano, m.Header.Get(headers.TimerSetAt))
 
 	switch {
 	case !s.Open() && s.Stage != recovery.Finished:

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/catalog/headers"
 	"github.com/yekbar-go/yekbar/internal/catalog/messagelimit"
 	"github.com/yekbar-go/yekbar/internal/run/handling"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
@@ -30,7 +31,7 @@ func (t *Timer[Tx]) Set(ctx context.Context, tx Tx, key string, delay time.Durat
 	m := content
 	m.OrderingKey = key
 	m.Time = now.Add(delay)
-	m.Header.Set(setAtHeader, now.Format(time.RFC3339Nano))
+	m.Header.Set(headers.TimerSetAt, now.Format(time.RFC3339Nano))
 	if err := t.noteConsumer(ctx, &m.Header); err != nil {
 		return err
 	}
@@ -91,8 +92,8 @@ func (t *Timer[Tx]) noteConsumer(ctx context.Context, header *yekbar.Header) err
 
 	case hasMessage && handling.KeepsID(ctx):
 		// The handler of a timer passes on whom that timer has waited for. An effect has no such headers.
-		consumer = cause.Message.Header.Get(consumerHeader)
-		key = cause.Message.Header.Get(keyHeader)
+		consumer = cause.Message.Header.Get(headers.TimerConsumer)
+		key = cause.Message.Header.Get(headers.TimerKey)
 
 	case handling.WatcherOf(ctx, consumer) != nil:
 		return fmt.Errorf("consumer %q doesn't run in the timer's service, so the timer could not wait for its messages: add both to one service", consumer)
@@ -103,10 +104,10 @@ func (t *Timer[Tx]) noteConsumer(ctx context.Context, header *yekbar.Header) err
 	}
 
 	if consumer != "" {
-		header.Set(consumerHeader, consumer)
+		header.Set(headers.TimerConsumer, consumer)
 	}
 	if key != "" {
-		header.Set(keyHeader, key)
+		header.Set(headers.TimerKey, key)
 	}
 	return nil
 }

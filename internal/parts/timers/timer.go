@@ -10,13 +10,6 @@ import (
 	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-// These headers of a timer's message say whom it waits for, and when it was set.
-const (
-	consumerHeader = "Yekbar-Timer-Consumer" // the consumer whose handler has set it
-	keyHeader      = "Yekbar-Timer-Key"      // the ordering key of that handler's message
-	setAtHeader    = "Yekbar-Timer-Set-At"
-)
-
 // Consumers has the workers of the process's consumers, by their names. It must not change while
 // a timer is in use.
 type Consumers map[string][]progress.Worker

@@ -24,6 +24,7 @@ type controls interface {
 	Claims() int
 	Begin(ctx context.Context) (*memstore.Tx, error)
 	Later(d time.Duration)
+	MoveDueTimes(d time.Duration)
 	AwaitWaiters(ctx context.Context, n int) error
 
 	Backup() *memstore.Store

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/catalog/headers"
 	"github.com/yekbar-go/yekbar/internal/catalog/reasons"
 )
 
@@ -48,6 +49,19 @@ func Restore(claim yekbar.State, held *yekbar.HeldMessage) (why string) {
 		return "a message with this ID was applied"
 	}
 	return ""
+}
+
+// CancelledTimer is why a timer without a claim must not be restored.
+const CancelledTimer = "the timer was cancelled or forgotten since, so only a handler can set it again"
+
+// RestoreUnclaimed returns the error for the copy of a message whose claim is gone, or nil. A
+// discarded timer keeps its claim until a transaction cancels it, and must not fire after that.
+func RestoreUnclaimed(copied *yekbar.HeldMessage) error {
+	isTimer := copied.Message.Header.Get(headers.TimerSetAt) != "" && len(copied.Fingerprint) == 0
+	if isTimer {
+		return fmt.Errorf("%w: %s", yekbar.ErrNotDiscarded, CancelledTimer)
+	}
+	return nil
 }
 
 // RestoreAfterRename returns the error for a restore under a former name whose claim has moved. The

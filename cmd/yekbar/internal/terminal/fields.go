@@ -82,10 +82,23 @@ func when(e operate.RepeatedError) string {
 
 // addHeld adds since when a message is held, and when it is due.
 func (f *fields) addHeld(d *operate.Details) {
+	if d.Reason == yekbar.ReasonTimer {
+		f.addf("due", "%s (%s)", words.Time(d.HeldAt.Time), timerDue(d.Now, d.HeldAt))
+		return
+	}
+
 	f.addf("since", "%s, position %d", ago(d.Now, d.HeldAt), d.Position)
 	if d.State == yekbar.StateParked {
 		f.addf("due", "%s (%s)", words.Time(d.DueAt.Time), due(d.Now, d.DueAt))
 	}
+}
+
+// timerDue says when a timer is due. Its DueAt may be that of a worker's next look.
+func timerDue(now time.Time, heldAt operate.Time) string {
+	if heldAt.After(now) {
+		return due(now, heldAt)
+	}
+	return "overdue for " + words.Age(now, heldAt.Time)
 }
 
 func (p *Printer) fields(f fields) {

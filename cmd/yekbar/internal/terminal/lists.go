@@ -53,6 +53,10 @@ func (p *Printer) heldList(l operate.HeldList) {
 	}
 	for _, h := range l.Messages {
 		p.title(h, f.Consumer)
+		if h.Reason == yekbar.ReasonTimer {
+			p.detail("", "timer, "+timerDue(l.Now, h.HeldAt))
+			continue
+		}
 		p.detail("", fmt.Sprintf("%s, %s for %s, %s%s", h.Reason, l.State, words.Age(l.Now, h.HeldAt.Time), words.Plural(h.Attempts, "attempt", "attempts"), dueAndKey(l.Now, h)))
 		p.lastError(h.LastError)
 	}
