@@ -16,29 +16,41 @@ type timerStatements struct {
 
 func newTimerStatements(r *strings.Replacer) timerStatements {
 	// ON CONFLICT locks the claim even if its condition is false, and writes no new row then.
-	const upsertClaim = `INSERT INTO {processed} AS p (consumer_name, message_id, state)
-VALUES ($1::text, $2::text, 'parked')
+	const parkClaim = `
 ON CONFLICT (consumer_name, message_id) DO UPDATE
 SET state = 'parked', processed_at = clock_timestamp()
 WHERE `
+	const ofTimer = `WHERE consumer_name = $1::text AND message_id = $2::text`
 
 	return timerStatements{
-		// The count makes PostgreSQL lock the claim first, as all other writers do.
-		set: r.Replace(`WITH claim AS (
-` + upsertClaim + `p.state <> 'parked'
-RETURNING 1
+		// Most calls move a parked timer. Its row alone orders them with a firing or a Cancel, which
+		// delete that row. So they leave the claim alone, which saves a page in a large table.
+		//
+		// All other calls lock the claim first. The count makes PostgreSQL keep that order.
+		set: r.Replace(`WITH moved AS (
+  UPDATE {held}
+  SET (` + strings.Join(heldColumns, ", ") + `) = (` + heldValues + `)
+  ` + ofTimer + ` AND ` + isParked + `
+  RETURNING 1
+),
+claim AS (
+  INSERT INTO {processed} AS p (consumer_name, message_id, state)
+  SELECT $1::text, $2::text, 'parked'
+  WHERE NOT EXISTS (SELECT FROM moved)` + parkClaim + `p.state <> 'parked'
+  RETURNING 1
 )
-` + insertHeld("FROM (SELECT count(*) FROM claim) locked")),
+` + insertHeld("FROM (SELECT count(*) FROM claim) locked\nWHERE NOT EXISTS (SELECT FROM moved)")),
 
 		// These are two statements, because a statement that has waited for a lock doesn't see
 		// the rows that the other transaction has inserted.
-		lock: r.Replace(upsertClaim + `false`),
+		lock: r.Replace(`INSERT INTO {processed} (consumer_name, message_id, state)
+VALUES ($1::text, $2::text, 'parked')` + parkClaim + `false`),
 		delete: r.Replace(`WITH claim AS (
   DELETE FROM {processed}
-  WHERE consumer_name = $1::text AND message_id = $2::text AND state <> 'applied'
+  ` + ofTimer + ` AND state <> 'applied'
 )
 DELETE FROM {held}
-WHERE consumer_name = $1::text AND message_id = $2::text`),
+` + ofTimer),
 	}
 }
 
