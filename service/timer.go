@@ -69,6 +69,10 @@ func checkTimerWorker(w worker.Config) error {
 // doesn't fire. If that timer is just firing, Set waits for its end, and the key fires again. A
 // timer's handler may set its own key, to repeat.
 //
+// In a handler, pass its ctx, which says whom the timer must wait for. Call Set before you change
+// rows that the timer's handler changes too. Otherwise the two can deadlock, which costs one of them
+// a retry.
+//
 // The key is a text that is not blank, in UTF-8. Commands show it as the timer's message ID. With
 // pgxstore, Set travels with the transaction's next statement or with COMMIT, which then returns its error.
 func (t *Timer[Tx]) Set(ctx context.Context, tx Tx, key string, delay time.Duration, payload []byte) error {

@@ -37,6 +37,7 @@ type station struct {
 	consumer     string
 	worker       worker.Config
 	hidesBacklog bool
+	standsBy     bool // the broker gives the process no messages
 	keyless      bool
 	onMessage    func(ctx context.Context, m *yekbar.Message) error
 	onFiring     func(ctx context.Context, tx tx, m *yekbar.Message, idle *service.Timer[tx]) error
@@ -126,9 +127,21 @@ func (s *station) handler(idle *service.Timer[tx]) yekbar.Handler[tx] {
 func (s *station) source() broker.Source {
 	source := s.broker.Source("events")
 	if s.hidesBacklog {
-		return withoutBacklog{source.(positioned)}
+		source = withoutBacklog{source.(positioned)}
+	}
+	if s.standsBy {
+		source = standby{source}
 	}
 	return source
+}
+
+type standby struct{ broker.Source }
+
+func (s standby) Unwrap() any { return s.Source }
+
+func (standby) Receive(ctx context.Context, _ int) ([]broker.Delivery, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
 }
 
 type positioned interface {

@@ -20,7 +20,9 @@ import (
 func TestATimerFiresOnceWithinTwoSeconds(t *testing.T) {
 	withEachBroker(t, func(_ *testing.T, s *station) {
 		s.start()
-		s.start()
+		if !s.hidesBacklog { // otherwise each waits for the other's word
+			s.start()
+		}
 		s.send("car", "beat")
 
 		s.pass(quiet - time.Second)

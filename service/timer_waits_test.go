@@ -123,20 +123,27 @@ func TestATimerWaitsForAMessageThatRuns(t *testing.T) {
 	})
 }
 
-// The process with the consumer's only message doesn't get the timer.
-func TestATimerWaitsForAMessageInAnotherProcess(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newStation(t)
-		s.onMessage = takes(20 * time.Second)
-		for range 4 {
-			s.start()
-		}
-		s.allCarsBeat()
-		s.pass(quiet + 10*time.Second)
-		s.allCarsBeat()
+// One process has the whole backlog, as with a single active consumer. The others are idle.
+func TestATimerWaitsForTheMessagesOfAnotherProcess(t *testing.T) {
+	withEachBroker(t, func(_ *testing.T, s *station) {
+		s.onMessage = takes(3 * time.Second)
+		s.worker.Concurrency = 1
+		s.start()
+		s.standsBy = true
+		s.start()
+		s.start()
 
-		s.pass(10 * time.Minute)
+		s.send("gone", "beat")
+		s.allCarsBeat()
+		s.pass(5 * time.Minute)
+		s.pause("sessions", true)
+		s.allCarsBeat()
+		s.pass(30 * time.Minute)
+		s.pause("sessions", false)
+
+		s.pass(cars*3*time.Second + 20*time.Second)
 		s.wantAllCarsOpen()
+		s.wantClosed("gone", "[m1]")
 	})
 }
 

@@ -81,12 +81,19 @@ func (s *jobSet) len() int {
 	return len(s.jobs)
 }
 
-// hasSpareRoom reports whether a handler is free, and the broker would send a further message. A
-// broker may limit the deliveries that are not settled, but that limit is at least s.most.
-func (s *jobSet) hasSpareRoom(handlers int) bool {
+// wantsMore reports whether a handler is free, and the broker would have sent a further message if it
+// had one. waited is the time since the worker has asked for it.
+func (s *jobSet) wantsMore(handlers int, waited time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.jobs) == 0 || len(s.jobs) < min(handlers, s.most)
+
+	// A source that passes one message at a time leaves a short gap after each, even with a backlog.
+	if min(handlers, s.most) <= 1 {
+		return len(s.jobs) == 0 && waited >= shortestIdleTime
+	}
+
+	// A broker may limit the deliveries that are not settled, but that limit is at least s.most.
+	return len(s.jobs) < min(handlers, s.most)
 }
 
 // lastNumber returns the number of the newest job, whether it is settled or not.

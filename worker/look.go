@@ -13,7 +13,7 @@ import (
 // Look implements progress.Worker.
 func (p workerProgress) Look(ctx context.Context) (progress.State, error) {
 	w := p.w
-	busy, err := p.whyBusy(ctx)
+	busy, err := w.whyBusy(ctx)
 	if busy != "" {
 		busy = fmt.Sprintf("%q %s", w.consumer.Name(), busy)
 		if problem := w.Health(); problem != nil {
@@ -26,8 +26,7 @@ func (p workerProgress) Look(ctx context.Context) (progress.State, error) {
 	return progress.State{Busy: busy, Events: events}, err
 }
 
-func (p workerProgress) whyBusy(ctx context.Context) (string, error) {
-	w := p.w
+func (w *Worker) whyBusy(ctx context.Context) (string, error) {
 	if !channel.IsClosed(w.prepared) || w.poller.rounds.Load() == 0 {
 		return "has not started", nil
 	}
@@ -49,12 +48,15 @@ func (p workerProgress) whyBusy(ctx context.Context) (string, error) {
 		return "is handling a message", nil
 	case w.problems()["parked"] != nil:
 		return "can't read its parked messages", nil
+	case w.progress.awaitsPeers():
+		return "has a timer that waits for the consumer's other processes", nil
 	case w.hasNoBroker():
 		return "", nil
 	}
 
+	// A test names the services that it waits for, so the consumer's other processes don't count.
 	const hasBacklog = "has messages in its broker"
-	backlog, err := p.NoteBacklog(ctx)
+	backlog, err := w.noteBacklog(ctx, w.newWatchedBacklog().isSettled)
 	if backlog == nil {
 		return hasBacklog, err
 	}

@@ -98,7 +98,7 @@ func (a *attempt) poolLine() *pool.Line {
 // warnOfSmallPool warns if the pool is so small that it slows the workers down, once per process.
 func (w *Worker) warnOfSmallPool() {
 	if w.pool.TooSmall() {
-		w.log.Warn(fmt.Sprintf("several consumers and effects share a small database pool, so few of their handlers run at the same time: "+
+		w.log.Warn(fmt.Sprintf("several consumers, effects or timers share a small database pool, so few of their handlers run at the same time: "+
 			"for more speed, add pool_max_conns=%d to the URL of pgxstore, or call SetMaxOpenConns(%[1]d) for sqlstore", pool.Enough),
 			"connections", w.pool.Connections())
 	}

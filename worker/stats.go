@@ -56,7 +56,8 @@ type Stats struct {
 	Reasons map[string]int64
 
 	// OldestParked is when the oldest parked message was stored, by the
-	// database's clock; zero if none is parked. It is at most 30 s old.
+	// database's clock; zero if none is parked. A timer counts from its due time, which
+	// may be in the future. It is at most 30 s old.
 	OldestParked time.Time
 
 	// Estimated says that the consumer has more than 10,000 parked or more than

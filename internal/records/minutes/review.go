@@ -41,6 +41,9 @@ type Setup struct {
 	// MostlyIdle says that the worker has had no message for most of the last seconds.
 	// It is set only if the lag is unknown, and tells yekbar recover that no backlog waits.
 	MostlyIdle bool `json:"mostly_idle,omitempty"`
+	// HandledUntil says that the worker seems to have handled all messages that were meant for it until
+	// then, by the database's clock. It is for timers, and set only if the broker doesn't show its backlog.
+	HandledUntil time.Time `json:"handled_until,omitzero"`
 	// ScalesToZero is worker.Config.ScalesToZero.
 	ScalesToZero bool `json:"scales_to_zero,omitempty"`
 	// ChecksConflicts says that the worker applies a conflict of a bulk replay only under a new ID.
