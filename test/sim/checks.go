@@ -152,7 +152,7 @@ func (p *process) checkHeld(it *item, h *yekbar.HeldMessage) {
 		if isStandIn(h) { // it is only a copy, which changes nothing about a dead letter
 			return
 		}
-		if it.deadAs != "" && it.deadAs != yekbar.ReasonAttempts && it.deadAs != yekbar.ReasonPermanent && !it.is("e") && it.done == 0 {
+		if it.deadAs != "" && it.deadAs != yekbar.ReasonAttempts && it.deadAs != yekbar.ReasonPermanent && !it.is("e") && it.done == 0 && !it.inVain {
 			p.violate("revived", "%s was parked again, although it was dead as %s", it.name, it.deadAs)
 		}
 		it.deadAs = ""

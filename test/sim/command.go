@@ -44,6 +44,8 @@ func insist[R any](w *world, name string, makePlan planner[R]) {
 		err := runCommand(p, makePlan)
 		w.locked(func() {
 			switch {
+			case errors.Is(err, operate.ErrPartly) && strings.Contains(err.Error(), timerName+" has "):
+				w.violate("recovery", "yekbar %s waits for timers: %v", name, err)
 			case err == nil || errors.Is(err, operate.ErrPartly):
 			case p.dead:
 				w.occurred("killed: " + name)

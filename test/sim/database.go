@@ -313,7 +313,11 @@ func (s store) TakeDue(ctx context.Context, consumer string, limit int, lease ti
 
 func (s store) RenewLease(ctx context.Context, l storage.Lease, d time.Duration) (time.Time, error) {
 	return call(ctx, s.p, writes, "renew-lease "+l.MessageID, func(ctx context.Context) (time.Time, error) {
-		s.p.locked(func() { s.p.occurred("the lease of an effect is renewed") })
+		occasion := "the lease of an effect is renewed"
+		if l.Consumer == timerName {
+			occasion = "a timer waits"
+		}
+		s.p.locked(func() { s.p.occurred(occasion) })
 		return s.Database.RenewLease(ctx, l, d)
 	})
 }

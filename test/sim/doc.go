@@ -2,7 +2,7 @@
 // guarantees of docs/reference/guarantees.md.
 //
 // One seed chooses a configuration, a workload and faults. One to four processes run a
-// worker, a worker of effects, a relay, a consumer of the relay's output, and an HTTP
+// worker, a worker of effects, one of timers, a relay, a consumer of the relay's output, and an HTTP
 // handler with keys. People change held messages, deploy releases and restore the database.
 // First comes a storm of faults, then a calm in which everything must get done. The checks
 // run at each commit, acknowledgement, publication and call. Each refusal, warning and alarm
@@ -24,6 +24,7 @@
 //	outbox.go     the relay's table and destination
 //	destinations.go  another service with the same outbox, which must be refused
 //	effects.go    the payment provider
+//	timers.go     timers that messages set, move and cancel
 //	reuse.go      handlers that try the ID of another message
 //	links.go      the links of rows and effects to their causes, and of keys to their messages
 //	requests.go   HTTP clients

@@ -158,7 +158,10 @@ func (w *world) changed(c change) {
 		w.violate("unseen", "a person changed %s, which a colleague had replayed meanwhile", it.name)
 	}
 	switch c.action {
-	case "hurry", "replay in vain":
+	case "replay in vain":
+		it.inVain = true
+	case "hurry":
+		it.hurried = true
 	case "stop":
 		if it.deadAs = c.heldAs; it.done > 0 {
 			w.violate("stopped", "%s was made dead again after it was applied", it.name)

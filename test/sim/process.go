@@ -43,6 +43,7 @@ type process struct {
 	hooks   *hookSource // nil without the feature "webhooks"
 	box     *outbox.Outbox[any]
 	charges *effect.Effect[any]
+	idle    *service.Timer[any]
 	turns   []time.Time // of its rate limit, not used yet
 	shop    http.Handler
 
@@ -166,6 +167,11 @@ func (w *world) newProcess(slot int, name string, r release) *process {
 		wc := wc
 		wc.Order, wc.FormerNames = worker.OrderAuto, r.formerNames(effectRole)
 		p.charges = p.app.Effect(r.name[effectRole], p.charge, p.charged, ec, wc)
+	}
+	if w.on["timers"] {
+		wc := wc
+		wc.Order = worker.OrderAuto
+		p.idle = p.app.Timer(timerName, p.handle, yc, wc)
 	}
 	if w.on["outbox"] {
 		p.box = p.app.Outbox(service.OpenPublisher(p.ctx, p.app, opener[publisher](p, brokerDown), publisher{p}), outbox.Config{}, rc)

@@ -75,10 +75,10 @@ func (w *world) isFullWithoutIDs() bool {
 // line, nor for a low rate limit.
 func (w *world) mustProgress(it *item) bool {
 	open := func(it *item) bool { return it.done == 0 && !it.discarded }
-	if !open(it) || it.kind != "" || it.large || it.twin != nil || it.spent || it.deadAs != "" || it.is("e") && w.effect.Rate > 0 && w.effect.Rate < 1 {
+	if !open(it) || it.kind != "" || it.large || it.twin != nil || it.spent || it.deadAs != "" || it.is("e") && w.rateIsLow() {
 		return false
 	}
-	if w.competesWithTimeouts(it) {
+	if w.competesWithTimeouts(it) || it.is("t") && w.timerMayWait(it) {
 		return false
 	}
 
@@ -90,6 +90,19 @@ func (w *world) mustProgress(it *item) bool {
 		}
 	}
 	return it.before == nil || !open(it.before)
+}
+
+// rateIsLow reports whether the open effects may need a good part of recoveryTime for their turns.
+// Each may need one for a question, and one for its call.
+func (w *world) rateIsLow() bool {
+	turns := 0.0
+	for _, it := range w.items {
+		if it.is("e") && it.done == 0 && !it.discarded {
+			turns += 2
+		}
+	}
+	rate := w.effect.Rate
+	return rate > 0 && (rate < 1 || turns/rate > recoveryTime.Seconds()/2)
 }
 
 // keepsKeys reports whether items like this one wait for others of their key.

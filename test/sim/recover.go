@@ -62,6 +62,9 @@ func (w *world) finishRecovery(restoredAt time.Time) {
 		for _, it := range w.items {
 			if it.is("m") && it.done == 0 && (it.discarded || it.spent && !it.held) {
 				it.customer = nil
+				if it.plan != nil && it.plan.sets != nil {
+					it.plan.sets.customer = nil
+				}
 			}
 		}
 		w.recovering, w.progress = false, time.Now()

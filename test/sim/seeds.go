@@ -95,7 +95,7 @@ func (w *world) runInVirtualTime(t *testing.T, open func(links bool) *Database) 
 	synctest.Test(t, func(t *testing.T) { w.run(t, open(w.on["links"])) })
 }
 
-var itemName = regexp.MustCompile(`\b[mrech]\d+\b`)
+var itemName = regexp.MustCompile(`\b[mrecht]\d+\b`)
 
 // story returns the events, up to the violation, of the processes and of the items that
 // the violation names.

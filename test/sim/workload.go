@@ -21,6 +21,7 @@ import (
 //	e4  a committed effect
 //	c3  r3 after it was published: a message for the consumer "ledger"
 //	w5  an event for the consumer "hooks"
+//	t6  a timer that a transaction has set
 //
 // Its payload is its name. A person who corrects it adds a "+".
 type item struct {
@@ -37,6 +38,8 @@ type item struct {
 	sent          int           // how often the broker has delivered it, with a delivery limit
 	spent         bool          // that limit is reached, or the process of a webhook has ended, so it may be lost
 	takes         time.Duration // in its handler; 0: a random time
+	addedAt       time.Time     // when the world first learned of it
+	plan          *timerPlan    // nil until a handler has had it
 	producedAt    time.Time     // when it was first published
 	freeSince     time.Time     // see checkProgress
 	startedBy     *process      // the process that wrote its last start record
@@ -61,9 +64,11 @@ type state struct {
 	discarded bool
 	erased    bool // or expired, before it was applied
 	corrected bool
+	inVain    bool            // it was replayed as a conflict, so it may be parked before it dies again
 	plannedAs string          // the name under which an effect waits; two names have no common order
 	answer    string          // to a request
 	links     []sqlvalue.Link // of a row or an effect
+	timerState
 }
 
 func (it *item) is(prefix string) bool { return strings.HasPrefix(it.name, prefix) }
@@ -93,6 +98,7 @@ func (w *world) newItem(prefix, key string, kinds ...string) *item {
 // add makes an item known. Those of one line and key must be done in order. The line
 // "strict" ignores keys, and "unordered" has no order.
 func (w *world) add(it *item, line string) {
+	it.addedAt = time.Now()
 	if w.items[it.name] = it; line == "strict" {
 		it.before, w.last[line] = w.last[line], it
 	} else if line != "unordered" && it.key != "" {
@@ -214,7 +220,7 @@ func (w *world) failure(it *item) (kind string, err error) {
 	return kind, nil
 }
 
-// handle is the handler of messages and requests.
+// handle is the handler of messages, requests and timers.
 func (p *process) handle(ctx context.Context, tx any, m *yekbar.Message) (err error) {
 	name, corrected := strings.CutSuffix(string(m.Payload), "+")
 	endCounter, err := p.useCounter(tx, name)
@@ -318,6 +324,9 @@ func (p *process) change(ctx context.Context, tx any, it *item, corrected bool) 
 	// The row comes first, because Add may fail before it uses the transaction. A batch could
 	// then commit without this item, and the checks would count it as applied.
 	err := p.db.insert(ctx, tx, it.name)
+	if err == nil {
+		err = p.changeTimer(ctx, tx, it)
+	}
 	if err == nil {
 		err = p.addRows(ctx, tx, rows, bySQL)
 	}

@@ -49,6 +49,7 @@ type world struct {
 	deliveries map[string][]*delivery // by ID
 	onCommit   map[any][]func()       // by transaction
 	evidence   map[string]*evidence   // by ID
+	firedWith  map[string]*item       // timers, by the ID that they derive
 
 	all       []*process // that were ever started
 	releases  []release  // by slot
@@ -80,8 +81,9 @@ func newWorld(seed uint64) *world {
 		config: newConfig(random), random: random, manyKeys: seed%2 == 1,
 		live: map[int]*process{}, downUntil: map[string]time.Time{}, hot: map[string]bool{}, items: map[string]*item{}, last: map[string]*item{},
 		deliveries: map[string][]*delivery{}, onCommit: map[any][]func(){}, evidence: map[string]*evidence{}, reached: map[string]bool{},
-		counter:  counter{open: map[any]*counterTx{}, firstLoss: map[string]time.Time{}},
-		trimming: trimming{gotReading: map[int]bool{}},
+		firedWith: map[string]*item{},
+		counter:   counter{open: map[any]*counterTx{}, firstLoss: map[string]time.Time{}},
+		trimming:  trimming{gotReading: map[int]bool{}},
 	}
 }
 
