@@ -1,7 +1,8 @@
 // Package brokersuite tests broker adapters with processes that are killed, real servers
 // and a real database. It kills workers just before COMMIT, and between COMMIT and the
 // acknowledgement. It kills the broker and the database while workers run, breaks
-// connections, and stops workers that have many messages.
+// connections, and stops workers that have many messages. It also checks that timers wait for
+// the backlog of a pause.
 //
 // The test package of an adapter has one TestMain and one test:
 //
