@@ -21,6 +21,9 @@ const (
 	waitLimit = time.Minute
 	// lookEvery is the pause after a look that has found work.
 	lookEvery = 5 * time.Millisecond
+	// looksForTimer is how often an overdue timer gets the chance to fire. During one look, a service
+	// without the timer's consumer may have leased it, only to give it back.
+	looksForTimer = 8
 )
 
 // A Service is a *service.Service, whatever the type of its transactions.
@@ -59,15 +62,21 @@ func awaitIdle(ctx context.Context, services []Service) ([]*progress.Parts, erro
 
 	// Work can move from a part that a look has yet to reach to one that it has passed. But then a
 	// worker has done something. So two looks in a row must find nothing, and the same count of events.
-	previous := progress.State{Busy: "nothing has answered"}
+	previous := view{Busy: "nothing has answered"}
+	sameLooks := 0
 	for {
 		parts, state, err := look(ctx, services)
+		if state != previous {
+			sameLooks = 0
+		}
+		sameLooks++
+
 		switch {
 		case ctx.Err() != nil:
 			return nil, fmt.Errorf("there is still work after %v: %s", waitLimit, cmp.Or(previous.Busy, "messages keep coming"))
 		case err != nil:
 			return nil, err
-		case state.Busy == "" && state == previous:
+		case state.Busy == "" && sameLooks >= state.looksNeeded():
 			return parts, nil
 		case state.Busy != "":
 			wait.For(ctx, lookEvery)
@@ -76,8 +85,21 @@ func awaitIdle(ctx context.Context, services []Service) ([]*progress.Parts, erro
 	}
 }
 
+// A view is what one look has found in all services.
+type view struct {
+	progress.State
+	hasOverdueTimer bool // it may wait for a paused consumer, so it doesn't count as work
+}
+
+func (v view) looksNeeded() int {
+	if v.hasOverdueTimer {
+		return looksForTimer
+	}
+	return 2
+}
+
 // look asks all parts of the services for their work. The state has the first that it finds.
-func look(ctx context.Context, services []Service) (all []*progress.Parts, sum progress.State, err error) {
+func look(ctx context.Context, services []Service) (all []*progress.Parts, sum view, err error) {
 	for _, service := range services {
 		s, ok := yekbar.Find[progress.Service](service)
 		if !ok {
@@ -86,47 +108,40 @@ func look(ctx context.Context, services []Service) (all []*progress.Parts, sum p
 
 		parts, err := s.Running()
 		if parts == nil || err != nil {
-			return nil, progress.State{Busy: "a service has not started: call its Run in a goroutine"}, err
+			return nil, view{Busy: "a service has not started: call its Run in a goroutine"}, err
 		}
 		all = append(all, parts)
 	}
 
-	// An error may pass, as when a test has stopped the database. It is reported if it lasts.
-	if err := lookAt(ctx, all, &sum); err != nil {
-		sum.Busy = cmp.Or(sum.Busy, err.Error())
+	for _, parts := range all {
+		// An error may pass, as when a test has stopped the database. It is reported if it lasts.
+		if err := lookAt(ctx, parts, &sum); err != nil {
+			sum.Busy = cmp.Or(sum.Busy, err.Error())
+		}
 	}
 	return all, sum, nil
 }
 
-// lookAt adds the state of the services to sum.
-func lookAt(ctx context.Context, all []*progress.Parts, sum *progress.State) error {
-	var workers []progress.Worker
-	for _, parts := range all {
-		workers = append(workers, parts.Workers...)
-		if !parts.HasRelay {
-			continue
-		}
-
+// lookAt adds the state of one service to sum.
+func lookAt(ctx context.Context, parts *progress.Parts, sum *view) error {
+	if parts.HasRelay {
 		parts.Store.OutboxBell().RingRelays()
 		due, err := outboxHasDue(ctx, parts.Store)
 		if err != nil {
 			return err
 		}
 		if due {
-			sum.Busy = "the outbox has messages that the relay has not published"
+			sum.Busy = cmp.Or(sum.Busy, "the outbox has messages that the relay has not published")
 		}
 	}
 
-	if err := lookAtWorkers(ctx, workers, sum); err != nil || sum.Busy != "" {
+	if err := lookAtWorkers(ctx, parts.Workers, &sum.State); err != nil || sum.Busy != "" {
 		return err
 	}
 
-	for _, parts := range all {
-		if err := recallOverdueTimers(ctx, parts.Store); err != nil {
-			return err
-		}
-	}
-	return nil
+	found, err := recallOverdueTimers(ctx, parts.Store)
+	sum.hasOverdueTimer = sum.hasOverdueTimer || found
+	return err
 }
 
 // lookAtWorkers asks all workers at once, because each waits for its database or its broker.
@@ -173,26 +188,28 @@ func outboxHasDue(ctx context.Context, store storage.Backend) (bool, error) {
 }
 
 // recallOverdueTimers makes the timers due that have waited for a message of their key. That message
-// may be applied by now, and their worker would look only after some seconds.
-func recallOverdueTimers(ctx context.Context, store storage.Backend) error {
+// may be applied by now, and their worker would look only after some seconds. found says that
+// any timer is overdue.
+func recallOverdueTimers(ctx context.Context, store storage.Backend) (found bool, err error) {
 	now, err := store.MinuteClock(ctx)
 	if err != nil {
-		return err
+		return false, err
 	}
 	timers, err := parkedHeads(ctx, store)
 	if err != nil {
-		return err
+		return false, err
 	}
 
 	for _, h := range timers {
+		found = found || isOverdueTimer(h, now)
 		if isOverdueTimer(h, now) && h.Due.After(now) {
 			lease := storage.Lease{Consumer: h.Consumer, MessageID: h.MessageID, Due: h.Due}
 			if _, err := store.RenewLease(ctx, lease, 0); err != nil {
-				return err
+				return false, err
 			}
 		}
 	}
-	return nil
+	return found, nil
 }
 
 func isOverdueTimer(h *storage.Head, now time.Time) bool {

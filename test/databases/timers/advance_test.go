@@ -150,3 +150,27 @@ func TestAdvancePassesARateLimit(t *testing.T) {
 		d.want(s, "mail", "mail")
 	})
 }
+
+// The API has the timer, but not its consumer. So it takes each due timer, and gives it back.
+func TestWaitOutlastsAServiceThatOnlyGivesTimersBack(t *testing.T) {
+	eachStore(t, func(s *site) {
+		var d diary
+		fire := func(context.Context, any, *yekbar.Message) error {
+			d.note("fired")
+			return nil
+		}
+		api, consumer := s.newProcess(), s.newProcess()
+		api.Timer("idle", fire)
+		idle := consumer.Timer("idle", fire)
+		consumer.Consume("sessions", s.broker.Source("events"), func(ctx context.Context, tx any, _ *yekbar.Message) error {
+			return idle.Set(ctx, tx, "car", 0, nil)
+		})
+		s.run(api, consumer)
+
+		for range 10 {
+			must.Succeed(s, s.publish("events", "car", ""))
+			yekbartest.Wait(s, api, consumer)
+			d.want(s, "fired")
+		}
+	})
+}
