@@ -26,8 +26,8 @@
 // # Further parts
 //
 // [Service.Outbox] publishes messages after COMMIT, and [Service.Effect] calls other systems.
-// [Service.Keyed] makes HTTP requests take effect once. [Service.ServeProbes] answers health
-// checks. Add all parts before Run:
+// [Service.Timer] calls a handler after a delay. [Service.Keyed] makes HTTP requests take effect
+// once. [Service.ServeProbes] answers health checks. Add all parts before Run:
 //
 //	to := service.OpenPublisher(ctx, app, natsbroker.OpenPublisher, serverURL)
 //	s := shop{box: app.Outbox(to)}

@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/service"
+	"github.com/yekbar-go/yekbar/yekbartest"
 )
 
 // fakeProvider charges once for each idempotency key. Its first answer is lost.
@@ -53,27 +54,17 @@ func TestBillingChargesOnce(t *testing.T) {
 
 	m := &yekbar.Message{Topic: "orders", ID: "m1", Payload: []byte(`{"order": "o1", "cents": 900}`)}
 	check(t, mem.Publisher().Publish(ctx, []*yekbar.Message{m, m}))
+	yekbartest.Advance(t, 5*time.Minute, app) // time for the retry
 
-	waitUntil(t, "both copies are acknowledged", func() bool { return mem.Counts("orders").Acked == 2 })
-	waitUntil(t, "the bill is published", func() bool { return len(mem.Messages("billed")) > 0 })
-	waitUntil(t, "the bill is paid", func() bool {
-		var status string
-		check(t, pool.QueryRow(ctx, `SELECT status FROM bills`).Scan(&status))
-		return status == "paid"
-	})
+	var status string
+	check(t, pool.QueryRow(ctx, `SELECT status FROM bills`).Scan(&status))
+	if published := len(mem.Messages("billed")); status != "paid" || published != 1 {
+		t.Errorf("the bill is %s, with %d messages, want paid with 1", status, published)
+	}
 
 	provider.Lock()
 	defer provider.Unlock()
 	if provider.calls != 2 || len(provider.charged) != 1 {
 		t.Errorf("%d calls made %d charges, want 2 and 1", provider.calls, len(provider.charged))
-	}
-}
-
-func waitUntil(t *testing.T, state string, reached func() bool) {
-	t.Helper()
-	for start := time.Now(); !reached(); time.Sleep(20 * time.Millisecond) {
-		if time.Since(start) > time.Minute {
-			t.Fatalf("waited in vain until %s", state)
-		}
 	}
 }
