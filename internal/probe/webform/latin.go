@@ -11,6 +11,7 @@ var (
 	verbatim   = regexp.MustCompile(`(?s)<code.*?</code>|<pre.*?</pre>|<textarea.*?</textarea>`)
 	spokenText = regexp.MustCompile(`<[^>]* (?:aria-label|placeholder|data-other)="([^"]*)"[^>]*>`)
 	tags       = regexp.MustCompile(`<[^>]*>`)
+	shortToken = regexp.MustCompile(`^[0-9a-f]{6}$`) // of a cause; it is random, and may have no digit
 	latinWords = regexp.MustCompile(`\w+(?:-\w+)*`)
 )
 
@@ -26,7 +27,7 @@ func Latin(page, data string) (left []string) {
 
 	allowed := strings.Fields(commonNames + " " + data)
 	for _, word := range latinWords.FindAllString(text, -1) {
-		isID := strings.ContainsAny(word, "0123456789")
+		isID := strings.ContainsAny(word, "0123456789") || shortToken.MatchString(word)
 		if !isID && !slices.Contains(allowed, word) && !slices.Contains(left, word) {
 			left = append(left, word)
 		}
