@@ -144,7 +144,9 @@ type bulk struct {
 	refusals func(ctx context.Context, messages []Chosen) (map[string]error, error)
 	// undo names the command that takes the messages back, such as "dead restore".
 	undo string
-	now  func(context.Context) (time.Time, error)
+	// areTimers says that each message is the only one of its key.
+	areTimers bool
+	now       func(context.Context) (time.Time, error)
 }
 
 // verbs has a verb for each action whose name is none.
@@ -223,7 +225,7 @@ func (b *bulk) apply(ctx context.Context, r *Changes, by yekbar.Actor) error {
 
 	// Some messages may be changed even after an error, so the result is completed in any case.
 	replaysAll := r.All && r.Action == audit.Replay
-	if replaysAll && r.hasKey {
+	if replaysAll && r.hasKey && !b.areTimers {
 		r.Warn("some of them have an ordering key, and later messages of it may have been applied already; claims don't store the key")
 	}
 	if b.undo != "" && r.Changed > 0 {

@@ -46,11 +46,10 @@ func (o *Operator) restoreRefusals(ctx context.Context, consumer string, ids []s
 // refuseByClaims adds a refusal for each message that is held or applied, and for each timer
 // without a claim.
 func (o *Operator) refuseByClaims(ctx context.Context, consumer string, ids []string, refusals map[string]string) error {
-	all, err := o.store.ListConsumers(ctx)
+	areTimers, err := o.hasTimers(ctx, consumer)
 	if err != nil {
 		return err
 	}
-	areTimers := slices.ContainsFunc(all, func(c yekbar.ConsumerStatus) bool { return c.Name == consumer && IsTimer(c) })
 
 	keys := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !lookup.CanBeKey(id) })
 	for part := range slices.Chunk(keys, perTransaction) {
