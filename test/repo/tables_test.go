@@ -12,7 +12,7 @@ import (
 // rowOf says what one row of each table is.
 var rowOf = map[string]string{
 	"processed_messages": "a claim. Its primary key is the consumer's name with the message's ID.",
-	"held_messages":      "a parked message, a dead letter, or an effect that is not done yet",
+	"held_messages":      "a parked message, a dead letter, a timer, or an effect that is not done yet",
 	"results":            "the result that a duplicate gets, such as the response to an HTTP request",
 	"attempts":           "the count of failures and crashes of an unfinished message",
 	"consumers":          "a consumer, with its subscription, its pause, and how far its claims are pruned",
