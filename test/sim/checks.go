@@ -160,6 +160,7 @@ func (p *process) checkHeld(it *item, h *yekbar.HeldMessage) {
 		return
 	}
 	p.progress, it.deadAs = time.Now(), h.Reason
+	it.freeSince = time.Time{} // a person may put it at the end of the line before the next check
 	holdsNothing := h.Reason == yekbar.ReasonConflict || h.Reason == yekbar.ReasonBeyond
 	if holdsNothing && h.Ordered {
 		p.violate("blocked", "%s holds its key, although it is dead as %s", it.name, h.Reason)

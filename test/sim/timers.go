@@ -10,15 +10,16 @@ import (
 	"github.com/yekbar-go/yekbar/internal/storage"
 )
 
-// With the feature "timers", a message or a request sets or cancels the timer of its key. Each Set is
-// an item, whose ID is that key. Its firing has the same handler as a message, so it adds rows and
-// plans a call. A timer that is moved or cancelled counts as discarded.
+// With the feature "timers", a message or a request sets or cancels a timer, mostly that of its own
+// key. Each Set is an item, whose ID is the timer's key. Its firing has the same handler as a message,
+// so it adds rows and plans a call. A timer that is moved or cancelled counts as discarded.
 
 const timerName = "idle"
 
-// A timerPlan is what an item does with the timer of its key. It outlives a restore, so an item
-// that is applied again does the same.
+// A timerPlan is what an item does with a timer. It outlives a restore, so an item that is applied
+// again does the same.
 type timerPlan struct {
+	key     string
 	sets    *item // nil: it doesn't
 	delay   time.Duration
 	cancels bool
@@ -26,35 +27,45 @@ type timerPlan struct {
 
 // timerState is the database's record of a timer.
 type timerState struct {
-	due      time.Time // the earliest time at which it may fire
-	awaits   bool      // it waits for the consumer of the orders
-	replaced bool      // a Set or a Cancel has committed since
-	hurried  bool      // a person has made it due
+	due       time.Time // the earliest time at which it may fire
+	awaits    bool      // it waits for the consumer of the orders
+	setterKey string    // the ordering key of the message that has set it
+	replaced  bool      // a Set or a Cancel has committed since
+	hurried   bool      // a person has made it due
 }
 
 // planFor returns the plan of an item. It needs the lock.
 func (w *world) planFor(it *item) *timerPlan {
+	if !w.on["timers"] {
+		return &timerPlan{}
+	}
 	if it.plan != nil {
 		return it.plan
 	}
-	it.plan = &timerPlan{}
+	it.plan = &timerPlan{key: it.key}
+
+	// Nobody moves a timer with a key of its own, so it can fire before a restore and after it.
+	if !it.is("t") && (it.key == "" || w.random.IntN(3) == 0) {
+		it.plan.key = "of-" + it.name
+	}
 
 	// No recovery protects the calls of a timer that is set after its end, as one of a timer may be.
 	repeats := it.is("t") && !w.on["restore"] && w.random.IntN(4) == 0
 	switch {
-	case !w.on["timers"] || it.key == "" || it.inLedger() || it.is("t") && !repeats:
+	case it.inLedger() || it.is("t") && !repeats:
 	case !repeats && w.random.IntN(4) == 0:
 		it.plan.cancels = true
 	default:
-		it.plan.sets = w.newItem("t", it.key, "flaky", "flaky", "permanent", "poison", "killer", "")
-		it.plan.sets.id = it.key
+		it.plan.sets = w.newItem("t", it.plan.key, "flaky", "flaky", "permanent", "poison", "killer", "")
+		it.plan.sets.id = it.plan.key
 		it.plan.delay = pick(w.random, 0, w.upTo(time.Second), w.upTo(10*time.Second), w.upTo(time.Minute))
 	}
 	return it.plan
 }
 
-// changeTimer sets or cancels the timer of an item's key. If the item is a timer, it checks the firing.
-func (p *process) changeTimer(ctx context.Context, tx any, it *item) error {
+// changeTimer follows an item's plan. If the item is a timer, it checks the firing.
+// key is the ordering key that the handler sees, which a correction may have changed.
+func (p *process) changeTimer(ctx context.Context, tx any, it *item, key string) error {
 	var plan *timerPlan
 	p.locked(func() {
 		plan = p.planFor(it)
@@ -64,15 +75,15 @@ func (p *process) changeTimer(ctx context.Context, tx any, it *item) error {
 		}
 		if plan.cancels || plan.sets != nil {
 			due := time.Now().Add(plan.delay)
-			p.atCommit(tx, func() { p.noteTimerChange(it, due) })
+			p.atCommit(tx, func() { p.noteTimerChange(it, key, due) })
 		}
 	})
 
 	switch {
 	case plan.cancels:
-		return p.idle.Cancel(ctx, tx, it.key)
+		return p.idle.Cancel(ctx, tx, plan.key)
 	case plan.sets != nil:
-		return p.idle.Set(ctx, tx, it.key, plan.delay, []byte(plan.sets.name))
+		return p.idle.Set(ctx, tx, plan.key, plan.delay, []byte(plan.sets.name))
 	}
 	return nil
 }
@@ -80,9 +91,9 @@ func (p *process) changeTimer(ctx context.Context, tx any, it *item) error {
 // The following methods need the lock.
 
 // noteTimerChange notes a committed Set or Cancel of an item.
-func (w *world) noteTimerChange(by *item, due time.Time) {
+func (w *world) noteTimerChange(by *item, key string, due time.Time) {
 	for _, t := range w.sortedItems() {
-		if t.is("t") && t.key == by.key && t != by && t.done == 0 && !t.replaced {
+		if t.is("t") && t.key == by.plan.key && t != by && t.done == 0 && !t.replaced {
 			w.log("%s replaces %s", by.name, t.name)
 			t.replaced, t.discarded = true, true
 			if t.taken {
@@ -93,7 +104,10 @@ func (w *world) noteTimerChange(by *item, due time.Time) {
 
 	if t := by.plan.sets; t != nil {
 		w.add(t, "unordered")
-		t.state = state{timerState: timerState{due: due, awaits: by.is("m") || by.awaits}}
+		t.state = state{timerState: timerState{due: due, awaits: by.is("m") || by.awaits, setterKey: by.setterKey}}
+		if by.is("m") {
+			t.setterKey = key
+		}
 	}
 }
 
@@ -141,7 +155,7 @@ func (w *world) checkCaughtUp(t *item) {
 		switch {
 		case !m.held:
 			w.violate("overtaking timer", "%s has fired, although %s is still in the broker", t.name, m.name)
-		case isParked && (m.key == t.key || m.key == ""):
+		case isParked && slices.Contains([]string{t.key, t.setterKey, ""}, m.key):
 			w.violate("timer before its key", "%s has fired, although %s is parked", t.name, m.name)
 		}
 	}

@@ -271,7 +271,7 @@ func (p *process) handle(ctx context.Context, tx any, m *yekbar.Message) (err er
 	err = p.withAttempt(ctx, m, it, err)
 	own := yekbar.CountsAsAttempt(err)
 	if err == nil || !failsEarly {
-		changeErr := p.change(ctx, tx, it, corrected)
+		changeErr := p.change(ctx, tx, it, m.OrderingKey, corrected)
 		own, err = own || yekbar.CountsAsAttempt(changeErr), errors.Join(err, changeErr)
 	}
 	switch kind {
@@ -292,7 +292,7 @@ func (p *process) handle(ctx context.Context, tx any, m *yekbar.Message) (err er
 
 // change inserts the item's row, adds rows to the outbox and plans an effect. The checks
 // learn of it at COMMIT.
-func (p *process) change(ctx context.Context, tx any, it *item, corrected bool) error {
+func (p *process) change(ctx context.Context, tx any, it *item, key string, corrected bool) error {
 	var rows []*yekbar.Message
 	var e *item
 	var bySQL bool
@@ -325,7 +325,7 @@ func (p *process) change(ctx context.Context, tx any, it *item, corrected bool) 
 	// then commit without this item, and the checks would count it as applied.
 	err := p.db.insert(ctx, tx, it.name)
 	if err == nil {
-		err = p.changeTimer(ctx, tx, it)
+		err = p.changeTimer(ctx, tx, it, key)
 	}
 	if err == nil {
 		err = p.addRows(ctx, tx, rows, bySQL)
