@@ -85,6 +85,12 @@ func (w *Worker) returnedDeliveries() int64 {
 // keepsUp reports whether the broker seems to have no message left from before b.notedAt.
 func (b *watchedBacklog) keepsUp(ctx context.Context) bool {
 	w := b.w
+
+	// If the handlers are faster than the broker, a backlog looks like steady traffic.
+	if queue := w.sourceCan.Queued; queue != nil && queue.HasWaiting(ctx) {
+		return false
+	}
+
 	began := time.Now()
 	var looks, hungry int
 	gotNewMessage := false

@@ -24,8 +24,15 @@ func TestMain(m *testing.M) {
 
 // TestProcesses restarts the server less often than the tests of other adapters do,
 // because a restart takes seconds. TestReconnect breaks the connection 20 times.
-func TestProcesses(t *testing.T) {
-	brokersuite.Run(t, brokersuite.Fixture{
+func TestProcesses(t *testing.T) { brokersuite.Run(t, processesFixture()) }
+
+func TestTimersWaitForALongBacklog(t *testing.T) {
+	servers.Long(t)
+	brokersuite.RunLongBacklog(t, processesFixture())
+}
+
+func processesFixture() brokersuite.Fixture {
+	return brokersuite.Fixture{
 		Shared: servers.RabbitMQ,
 		Start:  func(t testing.TB) *servers.Server { return servers.StartRabbitMQ(t, servers.Options{}) },
 		Prepare: func(t testing.TB, server string) brokersuite.Subscription {
@@ -55,5 +62,5 @@ func TestProcesses(t *testing.T) {
 		Ordered:      "RabbitMQ 3.10 saves the list of its quorum queues only from time to time",
 		Restarts:     5,
 		CountsUnsent: "a quorum queue takes back what is on its way to a cancelled consumer",
-	})
+	}
 }

@@ -33,7 +33,7 @@ var scenarios = []struct {
 	{name: "a worker with many messages is stopped", steps: stoppedFull},
 	{name: "a worker with many messages is killed while it stops", steps: killedWhileStopping},
 	{name: "the database is down for longer than the lease", steps: databaseDown},
-	{name: "timers wait for the backlog of a pause", steps: timersAwaitBacklog},
+	{name: "timers wait for the backlog of a pause", steps: timersAwaitSlowHandlers},
 	{name: "a release crashes at any message, 25 times", steps: func(s *scenario) { crashLoop(s, ".") }},
 	{name: "ten messages among 100 crash their worker, 25 times", steps: func(s *scenario) { crashLoop(s, "5$") }},
 }

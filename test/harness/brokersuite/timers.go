@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
+	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -21,11 +23,22 @@ import (
 // quietTime is how long a session stays open after its last message.
 const quietTime = 15 * time.Minute
 
+// RunLongBacklog checks that timers wait for a backlog whose handlers are faster than the broker.
+func RunLongBacklog(t *testing.T, f Fixture) {
+	t.Helper()
+	runOn(t, f.withDefaults(t), stores[0], func(s *scenario) { timersAwaitBacklog(s, 30_000, 0, worker.Config{}) })
+}
+
+func timersAwaitSlowHandlers(s *scenario) {
+	timersAwaitBacklog(s, 120, 25*time.Millisecond, worker.Config{Concurrency: 2})
+}
+
 // timersAwaitBacklog pauses a consumer until all its timers are overdue. The messages that move
 // most of them are the last of the backlog. Only the timer without such a message may fire.
-func timersAwaitBacklog(s *scenario) {
+// backlog is the number of other messages, and work the time that the handler needs for each.
+func timersAwaitBacklog(s *scenario, backlog int, work time.Duration, c worker.Config) {
 	s.prepare(false)
-	app, store := s.startSessions()
+	app, store := s.startSessions(work, c)
 	pause := func(paused bool) {
 		s.must(store.SetPaused(s.t.Context(), consumerName, paused, yekbar.Actor{Name: "tester", Reason: "a test"}))
 	}
@@ -37,11 +50,13 @@ func timersAwaitBacklog(s *scenario) {
 	yekbartest.Wait(s.t, app)
 
 	// These other sessions keep the consumer busy for longer than the timers need for a poll.
-	others := make([]string, 120)
+	others := make([]string, backlog)
 	for i := range others {
 		others[i] = fmt.Sprint("other-", i)
 	}
-	s.publish(beats("paused", slices.Concat(others, live))...)
+	for some := range slices.Chunk(slices.Concat(others, live), 500) {
+		s.publish(beats("paused", some)...)
+	}
 	yekbartest.Advance(s.t, 2*quietTime, app)
 	s.wantClosed("during the pause", "")
 
@@ -60,9 +75,9 @@ func beats(when string, sessions []string) (ms []*yekbar.Message) {
 }
 
 // startSessions runs a service in this process. It adds each session to the table effects when it closes it.
-func (s *scenario) startSessions() (*service.Service[pgx.Tx], *pgxstore.Store) {
+func (s *scenario) startSessions(work time.Duration, c worker.Config) (*service.Service[pgx.Tx], *pgxstore.Store) {
 	ctx := s.t.Context()
-	pool, err := pgxstore.Open(ctx, s.database)
+	pool, err := pgxstore.Open(ctx, s.database+"&pool_max_conns=20")
 	s.must(err)
 	s.t.Cleanup(pool.Close)
 	store := pgxstore.New(pool, pgxstore.Config{})
@@ -73,13 +88,16 @@ func (s *scenario) startSessions() (*service.Service[pgx.Tx], *pgxstore.Store) {
 		return err
 	})
 	beat := func(ctx context.Context, tx pgx.Tx, m *yekbar.Message) error {
-		wait.For(ctx, 25*time.Millisecond)
+		wait.For(ctx, work)
+		if strings.HasPrefix(string(m.Payload), "other-") {
+			return nil
+		}
 		return idle.Set(ctx, tx, string(m.Payload), quietTime, nil)
 	}
 
 	// The lease of a webhook is shorter than the default timeout.
 	source := app.Source(openSource(ctx, s.sub.SourceURL))
-	app.Consume(consumerName, source, beat, yekbar.Config{Timeout: 5 * time.Second}, worker.Config{Concurrency: 2})
+	app.Consume(consumerName, source, beat, yekbar.Config{Timeout: 5 * time.Second}, c)
 
 	ended := make(chan error, 1)
 	go func() { ended <- app.Run(ctx) }()
