@@ -24,15 +24,19 @@ const (
 
 // ownProgress is how far the worker has come with a broker that doesn't show its backlog.
 type ownProgress struct {
+	isWanted     bool                      // the worker's service has timers
 	watched      *watchedBacklog           // only watchProgress uses it
 	handledUntil atomic.Pointer[time.Time] // by the database's clock
 
 	peersAwaitedAt atomic.Pointer[time.Time] // when a timer last had to wait for another process
 }
 
+// ReportProgress implements progress.Worker.
+func (p workerProgress) ReportProgress() { p.w.progress.isWanted = true }
+
 // reportsProgress reports whether other processes depend on this worker's word about its backlog.
 func (w *Worker) reportsProgress() bool {
-	return w.sourceCan.Backlogger == nil && !w.hasNoBroker() && !w.config.NoMinutes
+	return w.progress.isWanted && w.sourceCan.Backlogger == nil && !w.hasNoBroker() && !w.config.NoMinutes
 }
 
 // watchProgress is the chore that moves ownProgress.handledUntil.

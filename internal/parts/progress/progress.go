@@ -10,6 +10,10 @@ import (
 
 // A Worker is what worker.Worker.Unwrap returns. It is safe for concurrent use.
 type Worker interface {
+	// ReportProgress has the worker tell other processes how far it has come, if its broker doesn't
+	// show that. Their timers wait for it. Call it before Run.
+	ReportProgress()
+
 	// NoteBacklog notes the messages that the broker has for the consumer now. It returns nil while
 	// the worker can't know them: before its start, in a pause, and in an outage of the broker.
 	NoteBacklog(ctx context.Context) (Backlog, error)
