@@ -40,7 +40,7 @@ var occasions = map[string]uint64{
 	"a suspect has a copy in another process":         5000,
 	"a timer waits":                                   200,
 	"a timer is replaced after a worker has taken it": 200,
-	"a timer fires again after a restore":             1000,
+	"a timer fires again after a restore":             2000,
 	"a tenant is slow":                                200,
 	"a worker stands aside":                           1000,
 	"the lease of an effect is renewed":               200,
