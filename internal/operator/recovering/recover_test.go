@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -118,6 +119,33 @@ func TestRecoverProtectsEffectsOfEffects(t *testing.T) {
 		s.recoverAll()
 		s.wantExact(2)
 	})
+	for _, sameKeys := range []bool{false, true} {
+		withTill(t, fmt.Sprint("many of them pause nothing, same keys: ", sameKeys), func(s *till) {
+			const lost = 30 // more than worker.Config.FailureLimit
+			s.receipt = "then"
+			s.start()
+			s.order(1)
+			backup := s.store.Backup()
+			if sameKeys {
+				s.options.SameKeysSince = time.Now()
+			}
+			s.order(lost)
+			s.restore(backup)
+			s.recoverAll()
+
+			for h, err := range s.store.Held(s.Context(), yekbar.HeldFilter{Consumer: s.charge, Reason: yekbar.ReasonUnknown}) {
+				must.Succeed(s, err)
+				must.Succeed(s, s.store.EffectDone(s.Context(), h.Consumer, h.MessageID, storage.AnyVersion, nil, onCall))
+			}
+			s.pass(time.Minute)
+
+			all := must.Get(s.store.Consumers(s.Context()))
+			receipts := all[slices.IndexFunc(all, func(c yekbar.ConsumerStatus) bool { return c.Name == "receipt" })]
+			if receipts.Dead != lost || receipts.SelfPauseReason != "" {
+				s.Errorf("%d receipts are unknown, want %d; the reason of a self-pause is %q", receipts.Dead, lost, receipts.SelfPauseReason)
+			}
+		})
+	}
 	withTill(t, "through the outbox", func(s *till) {
 		s.receipt = "consumer"
 		s.lose()

@@ -69,6 +69,7 @@ func TestBlame(t *testing.T) {
 		{"it may be repeated for ever", unclear(callerror.UntilMaxAttempts), Evidence{}, Ruling{Message, true, yekbar.ReasonUnknown, false, true}},
 		{"every such call fails", unclear(callerror.UntilMaxAttempts), broken, spared},
 		{"it must not be repeated", unclear(callerror.Never), Evidence{}, Ruling{Message, false, yekbar.ReasonUnknown, true, true}},
+		{"a restore has made it unclear", mark.As(callerror.ErrRestored, unclear(callerror.Never)), broken, Ruling{Message, false, yekbar.ReasonUnknown, true, false}},
 		{"not even if every call fails", unclear(callerror.Never), broken, Ruling{BrokenRelease, false, yekbar.ReasonUnknown, true, true}},
 	} {
 		if got := Judge(fmt.Errorf("message m-1: %w", test.err), test.e); got != test.want {
