@@ -114,7 +114,7 @@ var plantedBugs = []plantedBug{
 	{"a message takes the effect of another one", "reuse", "effect/borrowed.go", "if hasNoAuthor && !isWholeIdentity {", "if hasNoAuthor && !isWholeIdentity && false {"},
 	{"a request is answered although its COMMIT failed", "answer", "httpkey/handler.go", "\tcase err != nil:\n\t\th.answerError(w, x, err)\n", "\tcase err != nil && x.answer != nil:\nx.answer.send(w)\ncase err != nil:\n\t\th.answerError(w, x, err)\n"},
 
-	{"Cancel counts without its COMMIT", "lost", "store/memstore/timers.go", "t.timers = append(t.timers, timerChange{k, h})", "t.timers = append(t.timers, timerChange{k, h})\nif h == nil {\nt.s.changeTimers(t.timers)\n}"},
+	{"Cancel counts without its COMMIT", "lost", "store/memstore/timers.go", "t.timers = append(t.timers, timerChange{k, h})", "t.timers = append(t.timers, timerChange{k, h})\nif h == nil {\nt.s.changeTimers([]timerChange{{k, h}})\n}"},
 	{"Cancel leaves the timer", "replaced timer", "store/memstore/timers.go", "case s.claims[c.key].state != yekbar.StateApplied:", "case false:"},
 	{"a timer fires in the version that was leased", "replaced timer", "internal/parts/timers/gate.go", "h.Version += storage.HoldVersion(h)", "h.Version = storage.AnyVersion"},
 	{"Set doesn't wait for a firing", "replaced timer|lost", "store/memstore/timers.go", "case f.tx != t:", "case false:"},
