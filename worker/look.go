@@ -43,10 +43,11 @@ func (w *Worker) whyBusy(ctx context.Context) (string, error) {
 	}
 
 	w.awaitPoll(ctx)
+	_, pollHasFailed := w.problems()["parked"]
 	switch {
 	case w.jobs.len()+w.poller.len() > 0:
 		return "is handling a message", nil
-	case w.problems()["parked"] != nil:
+	case pollHasFailed:
 		return "can't read its parked messages", nil
 	case w.progress.awaitsPeers():
 		return "has a timer that waits for the consumer's other processes", nil

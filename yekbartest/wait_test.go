@@ -18,6 +18,7 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/membroker"
 	"github.com/yekbar-go/yekbar/effect"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
@@ -44,9 +45,9 @@ func newQuietService(store *memstore.Store) *service.Service[*memstore.Tx] {
 
 func (s *stage) run(services ...yekbartest.Service) {
 	for _, app := range services {
-		ended := make(chan error, 1)
-		go func() { ended <- app.Run(s.t.Context()) }()
-		s.t.Cleanup(func() { <-ended })
+		var running sync.WaitGroup
+		running.Go(func() { _ = app.Run(s.t.Context()) }) // Wait reports its error
+		s.t.Cleanup(running.Wait)
 	}
 }
 
@@ -172,7 +173,8 @@ func TestWaitLeavesLaterRetriesToAdvance(t *testing.T) {
 		s.run(app)
 
 		states := func() (all []yekbar.State) {
-			for h := range store.Held(t.Context(), yekbar.HeldFilter{}) {
+			for h, err := range store.Held(t.Context(), yekbar.HeldFilter{}) {
+				must.Succeed(t, err)
 				all = append(all, h.State)
 			}
 			return all

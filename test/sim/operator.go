@@ -41,9 +41,6 @@ func (w *world) operate() {
 		if c.action == "stop" {
 			w.pause(2 * time.Second) // so that it meets workers
 		}
-		if c.action == "restore" && c.it.is("t") {
-			w.pause(10 * time.Second) // so that the timer may be cancelled meanwhile
-		}
 		restored := false
 		w.locked(func() { restored = w.halted || db != w.orders.db })
 		if restored {

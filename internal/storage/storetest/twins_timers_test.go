@@ -42,10 +42,12 @@ func (s timingSession) CancelTimer(ctx context.Context, consumer, id string) err
 	return s.store.cancel(ctx, s, consumer, id)
 }
 
-// stored returns the committed timer, or nil.
-func (s timingSession) stored(ctx context.Context, consumer, id string) *yekbar.HeldMessage {
-	for h := range s.store.Held(ctx, yekbar.HeldFilter{Consumer: consumer, MessageID: id}) {
-		return h
+// storedTimer returns the committed timer, or nil.
+func (r *right) storedTimer(ctx context.Context, consumer, id string) *yekbar.HeldMessage {
+	for h, err := range r.Held(ctx, yekbar.HeldFilter{Consumer: consumer, MessageID: id}) {
+		if err == nil {
+			return h
+		}
 	}
 	return nil
 }
@@ -61,7 +63,7 @@ func cancelsTimers(wrong func(ctx context.Context, s timingSession, consumer, id
 type renewsAnyLease struct{ *right }
 
 func (s renewsAnyLease) RenewLease(ctx context.Context, l storage.Lease, d time.Duration) (time.Time, error) {
-	for h := range s.Held(ctx, yekbar.HeldFilter{Consumer: l.Consumer, MessageID: l.MessageID}) {
+	if h := s.storedTimer(ctx, l.Consumer, l.MessageID); h != nil {
 		l.Due = h.Due
 	}
 	return s.right.RenewLease(ctx, l, d)
@@ -79,7 +81,7 @@ func (s prunesTimers) Prune(ctx context.Context, consumer string, limit int) (in
 type keepsReason struct{ *right }
 
 func (s keepsReason) MakeDue(ctx context.Context, consumer, id string, _ yekbar.Version, _ yekbar.Actor) (err error) {
-	for h := range s.Held(ctx, yekbar.HeldFilter{Consumer: consumer, MessageID: id}) {
+	if h := s.storedTimer(ctx, consumer, id); h != nil {
 		_, err = s.RenewLease(ctx, storage.Lease{Consumer: consumer, MessageID: id, Due: h.Due}, 0)
 	}
 	return err
@@ -101,7 +103,7 @@ var timerTwins = []twin{
 		})},
 	{"moves only the time of a timer", []string{"timers: a move replaces all content, and leaves no row behind"},
 		setsTimers(func(ctx context.Context, s timingSession, h yekbar.HeldMessage) error {
-			if old := s.stored(ctx, h.Consumer, h.MessageID); old != nil {
+			if old := s.store.storedTimer(ctx, h.Consumer, h.MessageID); old != nil {
 				h.Message = old.Message
 			}
 			return s.Session.SetTimer(ctx, &h)
@@ -113,21 +115,21 @@ var timerTwins = []twin{
 		})},
 	{"cancels no dead timer", []string{"timers: CancelTimer leaves only the claim of a timer that has fired"},
 		cancelsTimers(func(ctx context.Context, s timingSession, consumer, id string) error {
-			if old := s.stored(ctx, consumer, id); old != nil && old.State == yekbar.StateDead {
+			if old := s.store.storedTimer(ctx, consumer, id); old != nil && old.State == yekbar.StateDead {
 				return nil
 			}
 			return s.Session.CancelTimer(ctx, consumer, id)
 		})},
 	{"cancels only a timer that is committed", []string{"timers: changes wait for each other, also without a timer"},
 		cancelsTimers(func(ctx context.Context, s timingSession, consumer, id string) error {
-			if s.stored(ctx, consumer, id) == nil {
+			if s.store.storedTimer(ctx, consumer, id) == nil {
 				return nil
 			}
 			return s.Session.CancelTimer(ctx, consumer, id)
 		})},
 	{"cancels no timer that is leased", []string{"timers: a change waits for a firing"},
 		cancelsTimers(func(ctx context.Context, s timingSession, consumer, id string) error {
-			if old := s.stored(ctx, consumer, id); old != nil && old.Due.After(old.At) {
+			if old := s.store.storedTimer(ctx, consumer, id); old != nil && old.Due.After(old.At) {
 				return nil
 			}
 			return s.Session.CancelTimer(ctx, consumer, id)

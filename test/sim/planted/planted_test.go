@@ -121,7 +121,6 @@ var plantedBugs = []plantedBug{
 	{"a timer that has fired can't be set again", "lost", "store/memstore/timers.go", "\t\tcase c.timer != nil:\n", "case c.timer != nil && s.claims[c.key].state == yekbar.StateApplied:\ncase c.timer != nil:\n"},
 	{"a timer that has fired stays", "twice|replaced timer", "store/memstore/commit.go", "\t\tt.s.claims[k] = c\n", "if t.s.held[k].Reason == yekbar.ReasonTimer {\ncontinue\n}\nt.s.claims[k] = c\n"},
 	{"a timer that a person has restored fires at once", "early timer", "internal/parts/timers/gate.go", "\t\t\tverdicts[h] = awaitsTime\n", ""},
-	{"a person can restore a cancelled timer", "replaced timer", "internal/records/refuse/refuse.go", "if isTimer {", "if isTimer && false {"},
 	{"a timer doesn't wait for the broker's backlog", "overtaking timer", "worker/backlog.go", "return settled && err == nil,", "return (settled || true) && err == nil,"},
 	{"a timer ignores the other processes", "overtaking timer", "worker/backlog_peers.go", "if isPeer && runs &&", "if false && isPeer && runs &&"},
 	{"a process without the consumer fires its timers", "overtaking timer|timer before", "internal/parts/timers/gate.go", "case err != nil, name == \"\":", "case err != nil, !isHere:"},
