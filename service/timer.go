@@ -27,7 +27,8 @@ type Timer[Tx any] struct {
 // move or cancel it may still be on its way. It fires when the consumer has handled all that had
 // arrived by its due time. So it waits through a pause, an outage and a backlog. It also waits for
 // the consumer's parked messages that have its key, the ordering key of the message that has set it,
-// or no ordering key. A timer that an HTTP handler or an effect has set waits for nobody.
+// or no ordering key. A timer that no consumer has set, but for example an HTTP handler, waits in the
+// same way for all consumers of the service that fires it.
 //
 // The timers are stored under name, so keep it from release to release. A [yekbar.Config] and a
 // [worker.Config] are optional, for settings such as Timeout, Concurrency and MaxAttempts.
@@ -65,9 +66,9 @@ func checkTimerWorker(w worker.Config) error {
 // Set makes the timer of a key due after delay, if tx commits. tx is a handler's transaction or one
 // of your own. The handler of the timer gets payload, which may be nil. A delay below zero counts as zero.
 //
-// If the key has a timer already, Set replaces it, even if it is a dead letter. The former timer then
-// doesn't fire. If that timer is just firing, Set waits for its end, and the key fires again. A
-// timer's handler may set its own key, to repeat.
+// If the key has a timer already, Set replaces it with its time and its payload, even if it is a dead
+// letter. The former timer then doesn't fire. If that timer is just firing, Set waits for its end,
+// and the key fires again. A timer's handler may set its own key, to repeat.
 //
 // In a handler, pass its ctx, which says whom the timer must wait for. Call Set before you change
 // rows that the timer's handler changes too. Otherwise the two can deadlock, which costs one of them

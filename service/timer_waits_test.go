@@ -287,20 +287,41 @@ func TestLaterKeylessFailuresHoldNoTimerUp(t *testing.T) {
 	})
 }
 
-func TestATimerOutsideAConsumerWaitsForNobody(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newStation(t)
+// A request sets a timer, or moves one, and a message that arrives in time cancels it.
+func TestATimerOfARequestWaitsForAllConsumers(t *testing.T) {
+	withEachBroker(t, func(t *testing.T, s *station) {
 		p := s.start()
-		s.allCarsBeat()
+		s.send("moved", "beat")
 		s.pass(time.Second)
 		s.pause("sessions", true)
+		for _, session := range []string{"moved", "new", "quiet"} {
+			s.ok(s.store.InTx(t.Context(), func(ctx context.Context, tx tx) error {
+				return p.idle.Set(ctx, tx, session, time.Hour, []byte("mine"))
+			}))
+		}
+		s.send("moved", "stop")
+		s.send("new", "stop")
+
+		s.pass(2 * time.Hour)
+		s.pause("sessions", false)
+		s.pass(10 * time.Second)
+		s.wantClosed("moved", "")
+		s.wantClosed("new", "")
+		s.wantClosed("quiet", "[mine]")
+	})
+}
+
+func TestATimerOfAServiceWithoutConsumersFires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStation(t)
+		s.consumer = ""
+		p := s.start()
 		s.ok(s.store.InTx(t.Context(), func(ctx context.Context, tx tx) error {
 			return p.idle.Set(ctx, tx, "own", time.Hour, []byte("mine"))
 		}))
 
-		s.pass(time.Hour + 10*time.Second)
+		s.pass(time.Hour + 2*time.Second)
 		s.wantClosed("own", "[mine]")
-		s.wantAllCarsOpen()
 	})
 }
 

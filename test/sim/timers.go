@@ -28,7 +28,7 @@ type timerPlan struct {
 // timerState is the database's record of a timer.
 type timerState struct {
 	due       time.Time // the earliest time at which it may fire
-	awaits    bool      // it waits for the consumer of the orders
+	awaits    bool      // it waits for the consumer of the orders; others wait for their process's consumers
 	setterKey string    // the ordering key of the message that has set it
 	replaced  bool      // a Set or a Cancel has committed since
 	hurried   bool      // a person has made it due
@@ -71,7 +71,7 @@ func (p *process) changeTimer(ctx context.Context, tx any, it *item, key string)
 		plan = p.planFor(it)
 		if it.is("t") {
 			derived := messageids.MemoryFrom(ctx).Next("an output")
-			p.atCommit(tx, func() { p.checkFiring(it, derived) })
+			p.atCommit(tx, func() { p.checkFiring(it, derived, p) })
 		}
 		if plan.cancels || plan.sets != nil {
 			due := time.Now().Add(plan.delay)
@@ -113,7 +113,7 @@ func (w *world) noteTimerChange(by *item, key string, due time.Time) {
 
 // checkFiring checks a timer whose handler has committed. derived is the ID that its first message
 // or effect would get. checkApplied checks that it fires once.
-func (w *world) checkFiring(t *item, derived string) {
+func (w *world) checkFiring(t *item, derived string, by *process) {
 	if other := cmp.Or(w.firedWith[derived], t); other != t {
 		w.violate("timer's IDs", "%s gives its effects the IDs of %s", t.name, other.name)
 	}
@@ -130,7 +130,7 @@ func (w *world) checkFiring(t *item, derived string) {
 	case t.hurried:
 	case early:
 		w.violate("early timer", "%s has fired %v before it was due", t.name, time.Until(t.due))
-	case t.awaits:
+	case t.awaits || by.orders != nil:
 		w.checkCaughtUp(t)
 	}
 }
@@ -161,10 +161,11 @@ func (w *world) checkCaughtUp(t *item) {
 	}
 }
 
-// timerMayWait reports whether a timer is not due yet, or may wait for its consumer.
+// timerMayWait reports whether a timer is not due yet, or may wait for a consumer.
 func (w *world) timerMayWait(t *item) bool {
 	for _, m := range w.items {
-		if t.awaits && m.is("m") && m.done == 0 && !m.discarded {
+		isAwaited := m.is("m") || !t.awaits && m.inLedger()
+		if isAwaited && m.done == 0 && !m.discarded {
 			return true
 		}
 	}

@@ -59,7 +59,7 @@ func (c *consumer) judge(ctx context.Context, timers []*yekbar.HeldMessage, now 
 			continue
 		}
 		if slices.ContainsFunc(keysOf(h), held.has) {
-			verdicts[h] = awaitsKey
+			verdicts[h] = max(verdicts[h], awaitsKey)
 		}
 
 		// From now on, this mark serves the timers of the older marks too.

@@ -20,6 +20,7 @@
 // # Why it doesn't fire too early
 //
 // A message that would move or cancel a timer may still wait in the broker, or be parked. So a due
-// timer waits for the consumer whose handler has set it. The worker has leased the timer by then, so
-// the gate gives it back, which changes neither its version nor the time that it was due.
+// timer waits for the consumer whose handler has set it. If no consumer has, it waits for all consumers
+// of the service. The worker has leased the timer by then, so the gate gives it back, which changes
+// neither its version nor the time that it was due.
 package timers

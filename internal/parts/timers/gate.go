@@ -32,7 +32,7 @@ func newGate(store storage.Backend, workers Consumers) *gate {
 	return &gate{store: store, workers: workers, consumers: map[string]*consumer{}, recoveries: &recoveryWatch{store: store}}
 }
 
-// A verdict says whether a timer waits.
+// A verdict says whether a timer waits. If its consumers give several, the highest counts.
 type verdict int
 
 const (
@@ -88,7 +88,7 @@ func (g *gate) judge(ctx context.Context, leased []*yekbar.HeldMessage, now time
 	}
 
 	verdicts := map[*yekbar.HeldMessage]verdict{}
-	bySetter := map[string][]*yekbar.HeldMessage{}
+	byConsumer := map[string][]*yekbar.HeldMessage{}
 	for _, h := range leased {
 		setter := h.Message.Header.Get(headers.TimerConsumer)
 		switch {
@@ -97,13 +97,18 @@ func (g *gate) judge(ctx context.Context, leased []*yekbar.HeldMessage, now time
 		case h.At.After(now):
 			verdicts[h] = awaitsTime
 		case setter != "":
-			bySetter[setter] = append(bySetter[setter], h)
+			byConsumer[setter] = append(byConsumer[setter], h)
+		default:
+			// A request or an effect has set it, and any consumer may have a message that cancels it.
+			for name := range g.workers {
+				byConsumer[name] = append(byConsumer[name], h)
+			}
 		}
 	}
 
-	for _, setter := range slices.Sorted(maps.Keys(bySetter)) {
-		timers := bySetter[setter]
-		name, err := g.presentName(ctx, setter)
+	for _, awaited := range slices.Sorted(maps.Keys(byConsumer)) {
+		timers := byConsumer[awaited]
+		name, err := g.presentName(ctx, awaited)
 		_, isHere := g.workers[name]
 
 		switch {

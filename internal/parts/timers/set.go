@@ -99,7 +99,7 @@ func (t *Timer[Tx]) noteConsumer(ctx context.Context, header *yekbar.Header) err
 		return fmt.Errorf("consumer %q doesn't run in the timer's service, so the timer could not wait for its messages: add both to one service", consumer)
 
 	default:
-		// An HTTP handler, or a transaction of the user, has no backlog to wait for.
+		// An HTTP handler, or a transaction of the user, has no backlog. The gate chooses the consumers.
 		return nil
 	}
 
