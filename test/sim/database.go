@@ -303,6 +303,7 @@ func (s store) TakeDue(ctx context.Context, consumer string, limit int, lease ti
 			s.p.locked(func() {
 				it := s.p.itemOf(h)
 				it.taken = true
+				it.metNoConsumer = it.metNoConsumer || s.p.orders == nil
 				s.p.log("%s: takes %s from the database", s.p.name, it.name)
 				s.p.checkNotPaused(it)
 			})

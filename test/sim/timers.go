@@ -27,11 +27,12 @@ type timerPlan struct {
 
 // timerState is the database's record of a timer.
 type timerState struct {
-	due       time.Time // the earliest time at which it may fire
-	awaits    bool      // it waits for the consumer of the orders; others wait for their process's consumers
-	setterKey string    // the ordering key of the message that has set it
-	replaced  bool      // a Set or a Cancel has committed since
-	hurried   bool      // a person has made it due
+	due           time.Time // the earliest time at which it may fire
+	awaits        bool      // it waits for the consumer of the orders; others wait for their process's consumers
+	setterKey     string    // the ordering key of the message that has set it
+	replaced      bool      // a Set or a Cancel has committed since
+	metNoConsumer bool      // a process without that consumer has taken it
+	hurried       bool      // a person has made it due
 }
 
 // planFor returns the plan of an item. It needs the lock.
@@ -71,7 +72,7 @@ func (p *process) changeTimer(ctx context.Context, tx any, it *item, key string)
 		plan = p.planFor(it)
 		if it.is("t") {
 			derived := messageids.MemoryFrom(ctx).Next("an output")
-			p.atCommit(tx, func() { p.checkFiring(it, derived, p) })
+			p.atCommit(tx, func() { p.checkFiring(it, derived) })
 		}
 		if plan.cancels || plan.sets != nil {
 			due := time.Now().Add(plan.delay)
@@ -113,7 +114,7 @@ func (w *world) noteTimerChange(by *item, key string, due time.Time) {
 
 // checkFiring checks a timer whose handler has committed. derived is the ID that its first message
 // or effect would get. checkApplied checks that it fires once.
-func (w *world) checkFiring(t *item, derived string, by *process) {
+func (w *world) checkFiring(t *item, derived string) {
 	if other := cmp.Or(w.firedWith[derived], t); other != t {
 		w.violate("timer's IDs", "%s gives its effects the IDs of %s", t.name, other.name)
 	}
@@ -130,7 +131,7 @@ func (w *world) checkFiring(t *item, derived string, by *process) {
 	case t.hurried:
 	case early:
 		w.violate("early timer", "%s has fired %v before it was due", t.name, time.Until(t.due))
-	case t.awaits || by.orders != nil:
+	case t.awaits || !t.metNoConsumer:
 		w.checkCaughtUp(t)
 	}
 }
