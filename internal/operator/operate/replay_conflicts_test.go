@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -27,7 +28,7 @@ type meterLab struct {
 	store  *memtest.Store
 	broker *membroker.Broker
 	op     *Operator
-	id     func(boot, counter string) string
+	id     atomic.Pointer[func(boot, counter string) string]
 }
 
 var meterReader = yekbar.Actor{Name: "ada", Reason: "the IDs have the boot now"}
@@ -38,7 +39,8 @@ func byBoth(boot, counter string) string { return boot + "-" + counter }
 // withRestartedMeter runs a test after the meter has sent two readings, and has then restarted.
 func withRestartedMeter(t *testing.T, test func(*meterLab)) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &meterLab{T: t, store: memtest.New(), broker: membroker.New(membroker.Config{Topics: []string{"readings"}}), id: byCounter}
+		l := &meterLab{T: t, store: memtest.New(), broker: membroker.New(membroker.Config{Topics: []string{"readings"}})}
+		l.useID(byCounter)
 		l.op = must.Get(New(l.store))
 
 		record := func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
@@ -47,7 +49,7 @@ func withRestartedMeter(t *testing.T, test func(*meterLab)) {
 		}
 		id := func(m *yekbar.Message) (source, id string, _ error) {
 			fields := strings.Fields(string(m.Payload))
-			return "", l.id(fields[0], fields[1]), nil
+			return "", (*l.id.Load())(fields[0], fields[1]), nil
 		}
 		consumer := must.Get(yekbar.NewConsumer("meter", l.store, record, yekbar.Config{ID: id}))
 		w := must.Get(worker.New(l.broker.Source("readings"), consumer, worker.Config{Concurrency: 1, Logger: slog.New(slog.DiscardHandler)}))
@@ -62,6 +64,9 @@ func withRestartedMeter(t *testing.T, test func(*meterLab)) {
 		test(l)
 	})
 }
+
+// useID acts like a deploy with another Config.ID.
+func (l *meterLab) useID(id func(boot, counter string) string) { l.id.Store(&id) }
 
 func (l *meterLab) send(readings ...string) {
 	for _, r := range readings {
@@ -116,7 +121,7 @@ func TestConflictsAreReplayedTogether(t *testing.T) {
 		"each takes effect once under its new ID": func(l *meterLab) {
 			l.send("B 1 c", "B 2 d")
 			l.want("ab", 2)
-			l.id = byBoth
+			l.useID(byBoth)
 			l.send("B 2 d")
 			l.replayCause()
 			l.send("B 1 c")
@@ -124,7 +129,7 @@ func TestConflictsAreReplayedTogether(t *testing.T) {
 		},
 		"the new ID doesn't tell two of them apart": func(l *meterLab) {
 			l.send("B 1 c", "B 1 x")
-			l.id = byBoth
+			l.useID(byBoth)
 			l.replayCause()
 			l.replayCause()
 			dead := l.want("abc", 1)
@@ -142,7 +147,7 @@ func TestConflictsAreReplayedTogether(t *testing.T) {
 			must.Get(l.store.Hold(l.Context(), second, storage.AnyVersion))
 
 			l.replay(Choice{IDs: first}, ReplayOptions{EvenIfApplied: true})
-			l.id = byBoth
+			l.useID(byBoth)
 			l.replayCause()
 			l.want("abc", 1)
 		},
@@ -150,7 +155,7 @@ func TestConflictsAreReplayedTogether(t *testing.T) {
 			l.send("B 1 c", "B 2 d")
 			l.replayCause()
 			l.want("ab", 2)
-			l.id = byBoth
+			l.useID(byBoth)
 			l.replayCause()
 			l.want("abcd", 0)
 		},
@@ -163,13 +168,13 @@ func TestConflictsAreReplayedTogether(t *testing.T) {
 		},
 		"the new function finds no ID": func(l *meterLab) {
 			l.send("B 1 c")
-			l.id = func(_, _ string) string { return "" }
+			l.useID(func(_, _ string) string { return "" })
 			l.replayCause()
 			l.want("ab", 1)
 		},
 		"a replay of all dead letters leaves them out": func(l *meterLab) {
 			l.send("B 1 c")
-			l.id = byBoth
+			l.useID(byBoth)
 			if left := l.replay(Choice{All: true}, ReplayOptions{}).LeftOut; left[yekbar.ReasonConflict] != 1 {
 				l.Errorf("left out: %v", left)
 			}
@@ -190,7 +195,7 @@ func TestConflictsAreReplayedTogether(t *testing.T) {
 
 			// When it has stopped, the replay is allowed.
 			wait.For(l.Context(), 10*time.Minute)
-			l.id = byBoth
+			l.useID(byBoth)
 			l.replayCause()
 			l.want("abc", 0)
 		},
