@@ -163,6 +163,7 @@ func (a *attempt) replaceJobs(successors []*job) {
 		if slices.Contains(a.tried, j) {
 			successor.useStandIn(a.released)
 		}
+		j.hasSuccessor = true
 		w.jobs.replace(j, successor)
 	}
 

@@ -42,6 +42,21 @@ type inOrderDelivery struct {
 	acked  bool
 }
 
+// A stampedSource is a windowedSource whose deliveries say when the broker has received them.
+type stampedSource struct{ windowedSource }
+
+type stampedDelivery struct{ *inOrderDelivery }
+
+func (d stampedDelivery) ReceivedAt() time.Time { return d.Delivery.(broker.Stamped).ReceivedAt() }
+
+func (s stampedSource) Receive(ctx context.Context, limit int) ([]broker.Delivery, error) {
+	ds, err := s.windowedSource.Receive(ctx, limit)
+	for i, d := range ds {
+		ds[i] = stampedDelivery{d.(*inOrderDelivery)}
+	}
+	return ds, err
+}
+
 // A windowedSource tells the worker of its window.
 type windowedSource struct{ *inOrderSource }
 
@@ -320,6 +335,34 @@ func TestOneMessageDoesNotHoldTheWindow(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestASlowRedeliveryIsNotTakenForOvertaken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSession(t, 16, inKeys(1))
+		s.trouble = func(n, _ int) error {
+			if n == 1 {
+				<-time.After(8 * time.Second)
+			}
+			return nil
+		}
+
+		s.publish()
+		killed := s.broker.Source(topic)
+		must.Get(killed.Receive(t.Context(), 1))
+		must.Succeed(t, killed.Close(t.Context()))
+
+		keyOf := func(*yekbar.Message) (string, error) { return "the key", nil }
+		consumer := must.Get(yekbar.NewConsumer("billing", s.store, s.handle, yekbar.Config{OrderingKey: keyOf, Logger: quietWorker.Logger}))
+		s.worker = must.Get(worker.New(stampedSource{windowedSource{s.source}}, consumer, quietWorker))
+		runUntilTheEnd(t, s.worker)
+
+		s.offer(10, 10*time.Second)
+		s.wantAllApplied()
+		if got := s.worker.Warnings(); warnsOf(got, "wrong order") || s.worker.Stats().Parked == 0 {
+			t.Errorf("the warnings are %q; want none about the order, although later messages were parked", got)
+		}
+	})
 }
 
 func TestASlowMessageDiesUnderItsOwnID(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/errorkind"
 	"github.com/yekbar-go/yekbar/internal/records/recovery"
+	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/internal/text/plain"
 	"github.com/yekbar-go/yekbar/worker"
@@ -144,6 +145,10 @@ func (p *process) checkHeld(it *item, h *yekbar.HeldMessage) {
 	p.evidence[bare(h.MessageID)] = p.about(it.id) // it may be stored under its place
 
 	// A stand-in is the copy of a delivery, so it has the old payload. checkApplied sees if it takes effect.
+	// If it has outlived the claims, it is a dead letter of its own, and a person decides anew.
+	if h.Reason == yekbar.ReasonBeyond && strings.HasPrefix(h.MessageID, messageids.HashPrefix+"raw:") {
+		it.corrected = false
+	}
 	replacesCorrection := it.corrected && string(h.Message.Payload) == it.name && !isStandIn(h)
 	if replacesCorrection && h.Reason != yekbar.ReasonConflict && it.done == 0 {
 		p.violate("correction", "%s was stored with the payload that a person had replaced", it.name)
