@@ -26,6 +26,11 @@ func (p workerProgress) Look(ctx context.Context) (progress.State, error) {
 	return progress.State{Busy: busy, Events: events}, err
 }
 
+// SuspendTimers implements progress.Worker.
+func (p workerProgress) SuspendTimers(ctx context.Context) (resume func()) {
+	return p.w.lockTimerPolls(ctx)
+}
+
 func (w *Worker) whyBusy(ctx context.Context) (string, error) {
 	if !channel.IsClosed(w.prepared) || w.poller.rounds.Load() == 0 {
 		return "has not started", nil

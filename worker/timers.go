@@ -16,6 +16,9 @@ import (
 type timerState struct {
 	source *planned.TimerSource
 
+	// polling has a value while a poll runs, or while a test keeps the worker from polling.
+	polling chan struct{}
+
 	// stalled says that the timers of the last poll had to wait for their consumer. Only Worker.poll uses it.
 	stalled bool
 }
@@ -24,6 +27,7 @@ type timerState struct {
 func (w *Worker) useTimers(src broker.Source) {
 	if source, ok := src.(*planned.TimerSource); ok {
 		w.timers.source = source
+		w.timers.polling = make(chan struct{}, 1)
 		w.poller.longestPause = pollPlanned
 	}
 }
@@ -32,6 +36,18 @@ func (w *Worker) firesTimers() bool { return w.timers.source != nil }
 
 // hasNoBroker reports whether all messages come from the database.
 func (w *Worker) hasNoBroker() bool { return w.performsEffects() || w.firesTimers() }
+
+// lockTimerPolls waits until the caller alone may poll for timers, or until ctx ends.
+func (w *Worker) lockTimerPolls(ctx context.Context) (unlock func()) {
+	if w.firesTimers() {
+		select {
+		case w.timers.polling <- struct{}{}:
+			return func() { <-w.timers.polling }
+		case <-ctx.Done():
+		}
+	}
+	return func() {}
+}
 
 // admitTimers returns the leased messages that may run now, also with an error.
 func (w *Worker) admitTimers(ctx context.Context, leased []*yekbar.HeldMessage) (ready []*yekbar.HeldMessage, err error) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -21,9 +22,6 @@ const (
 	waitLimit = time.Minute
 	// lookEvery is the pause after a look that has found work.
 	lookEvery = 5 * time.Millisecond
-	// looksForTimer is how often an overdue timer gets the chance to fire. During one look, a service
-	// without the timer's consumer may have leased it, only to give it back.
-	looksForTimer = 8
 )
 
 // A Service is a *service.Service, whatever the type of its transactions.
@@ -62,21 +60,15 @@ func awaitIdle(ctx context.Context, services []Service) ([]*progress.Parts, erro
 
 	// Work can move from a part that a look has yet to reach to one that it has passed. But then a
 	// worker has done something. So two looks in a row must find nothing, and the same count of events.
-	previous := view{Busy: "nothing has answered"}
-	sameLooks := 0
+	previous := progress.State{Busy: "nothing has answered"}
 	for {
 		parts, state, err := look(ctx, services)
-		if state != previous {
-			sameLooks = 0
-		}
-		sameLooks++
-
 		switch {
 		case ctx.Err() != nil:
 			return nil, fmt.Errorf("there is still work after %v: %s", waitLimit, cmp.Or(previous.Busy, "messages keep coming"))
 		case err != nil:
 			return nil, err
-		case state.Busy == "" && sameLooks >= state.looksNeeded():
+		case state.Busy == "" && state == previous:
 			return parts, nil
 		case state.Busy != "":
 			wait.For(ctx, lookEvery)
@@ -85,21 +77,8 @@ func awaitIdle(ctx context.Context, services []Service) ([]*progress.Parts, erro
 	}
 }
 
-// A view is what one look has found in all services.
-type view struct {
-	progress.State
-	hasOverdueTimer bool // it may wait for a paused consumer, so it doesn't count as work
-}
-
-func (v view) looksNeeded() int {
-	if v.hasOverdueTimer {
-		return looksForTimer
-	}
-	return 2
-}
-
 // look asks all parts of the services for their work. The state has the first that it finds.
-func look(ctx context.Context, services []Service) (all []*progress.Parts, sum view, err error) {
+func look(ctx context.Context, services []Service) (all []*progress.Parts, sum progress.State, err error) {
 	for _, service := range services {
 		s, ok := yekbar.Find[progress.Service](service)
 		if !ok {
@@ -108,22 +87,47 @@ func look(ctx context.Context, services []Service) (all []*progress.Parts, sum v
 
 		parts, err := s.Running()
 		if parts == nil || err != nil {
-			return nil, view{Busy: "a service has not started: call its Run in a goroutine"}, err
+			return nil, progress.State{Busy: "a service has not started: call its Run in a goroutine"}, err
 		}
 		all = append(all, parts)
 	}
 
 	for _, parts := range all {
+		resume := suspendOtherTimers(ctx, all, parts)
+		err := lookAt(ctx, parts, &sum)
+		resume()
+
 		// An error may pass, as when a test has stopped the database. It is reported if it lasts.
-		if err := lookAt(ctx, parts, &sum); err != nil {
+		if err != nil {
 			sum.Busy = cmp.Or(sum.Busy, err.Error())
 		}
 	}
 	return all, sum, nil
 }
 
+// suspendOtherTimers lets only one service take timers. A service without a timer's consumer leases
+// the timer only to give it back. Meanwhile the service that could fire it would find nothing due.
+func suspendOtherTimers(ctx context.Context, all []*progress.Parts, only *progress.Parts) (resume func()) {
+	var resumes []func()
+	done := slices.Clone(only.Workers) // a test may name a service twice
+	for _, parts := range all {
+		for _, w := range parts.Workers {
+			if !slices.Contains(done, w) {
+				done = append(done, w)
+				resumes = append(resumes, w.SuspendTimers(ctx))
+			}
+		}
+	}
+
+	return func() {
+		for _, resume := range resumes {
+			resume()
+		}
+	}
+}
+
 // lookAt adds the state of one service to sum.
-func lookAt(ctx context.Context, parts *progress.Parts, sum *view) error {
+func lookAt(ctx context.Context, parts *progress.Parts, sum *progress.State) error {
 	if parts.HasRelay {
 		parts.Store.OutboxBell().RingRelays()
 		due, err := outboxHasDue(ctx, parts.Store)
@@ -135,13 +139,11 @@ func lookAt(ctx context.Context, parts *progress.Parts, sum *view) error {
 		}
 	}
 
-	if err := lookAtWorkers(ctx, parts.Workers, &sum.State); err != nil || sum.Busy != "" {
+	if err := lookAtWorkers(ctx, parts.Workers, sum); err != nil || sum.Busy != "" {
 		return err
 	}
 
-	found, err := recallOverdueTimers(ctx, parts.Store)
-	sum.hasOverdueTimer = sum.hasOverdueTimer || found
-	return err
+	return recallOverdueTimers(ctx, parts.Store)
 }
 
 // lookAtWorkers asks all workers at once, because each waits for its database or its broker.
@@ -188,28 +190,26 @@ func outboxHasDue(ctx context.Context, store storage.Backend) (bool, error) {
 }
 
 // recallOverdueTimers makes the timers due that have waited for a message of their key. That message
-// may be applied by now, and their worker would look only after some seconds. found says that
-// any timer is overdue.
-func recallOverdueTimers(ctx context.Context, store storage.Backend) (found bool, err error) {
+// may be applied by now, and their worker would look only after some seconds.
+func recallOverdueTimers(ctx context.Context, store storage.Backend) error {
 	now, err := store.MinuteClock(ctx)
 	if err != nil {
-		return false, err
+		return err
 	}
 	timers, err := parkedHeads(ctx, store)
 	if err != nil {
-		return false, err
+		return err
 	}
 
 	for _, h := range timers {
-		found = found || isOverdueTimer(h, now)
 		if isOverdueTimer(h, now) && h.Due.After(now) {
 			lease := storage.Lease{Consumer: h.Consumer, MessageID: h.MessageID, Due: h.Due}
 			if _, err := store.RenewLease(ctx, lease, 0); err != nil {
-				return false, err
+				return err
 			}
 		}
 	}
-	return found, nil
+	return nil
 }
 
 func isOverdueTimer(h *storage.Head, now time.Time) bool {

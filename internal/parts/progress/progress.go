@@ -22,6 +22,10 @@ type Worker interface {
 	// the pauses of the retries that wait in the worker, and take due messages from the database.
 	// It is for tests.
 	Look(ctx context.Context) (State, error)
+
+	// SuspendTimers waits for a running poll for timers, and allows no other until resume is called.
+	// It is for tests. If ctx ends first, it suspends nothing.
+	SuspendTimers(ctx context.Context) (resume func())
 }
 
 // A Backlog reports whether all noted messages are applied, parked or dead by now. It is false while
