@@ -50,8 +50,8 @@ func TestOldRowsAreDeleted(t *testing.T) {
 	}
 	for _, test := range []struct {
 		before time.Duration
-		want   [3]int // rows of the journal, links, payments
-	}{{-time.Hour, [3]int{2, 2, 2}}, {time.Hour, [3]int{1, 0, 1}}} {
+		want   [3]int // rows of the journal, links, payments; an order also has links for its keys
+	}{{-time.Hour, [3]int{2, 6, 2}}, {time.Hour, [3]int{1, 0, 1}}} {
 		if err := s.tidy(t.Context(), time.Now().Add(test.before)); err != nil {
 			t.Fatal(err)
 		}
