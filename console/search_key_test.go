@@ -46,3 +46,10 @@ func TestTheSearchSaysThatAKeyHasMoreMessages(t *testing.T) {
 	}
 	l.get("message?id=session-7").says("This key has more messages than these 50", "order-50").lacks("order-00")
 }
+
+func TestAnIDThatIsAlsoAKeyShowsItsOwnMessage(t *testing.T) {
+	l := newLinkedLab(t)
+	l.deadWithKeys("order-1")
+	l.park("session-7", "no tariff")
+	l.get("message?id=session-7").says("inventory will try it again", "order-1")
+}
