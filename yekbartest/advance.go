@@ -51,6 +51,9 @@ func advance(ctx context.Context, d time.Duration, services []Service) error {
 
 // takeStep moves all due times until the next work is due, but by limit at most. It returns by how much.
 func takeStep(ctx context.Context, all []*progress.Parts, limit time.Duration) (step time.Duration, err error) {
+	ctx, cancel := context.WithTimeout(ctx, waitLimit)
+	defer cancel()
+
 	step = limit
 	before := make([]schedule, len(all))
 	for i, parts := range all {
