@@ -67,8 +67,8 @@ func (x *recoverer) findReaders(ctx context.Context) error {
 	return nil
 }
 
-// matchBrokers returns the consumers that are neither effects nor timers, and the brokers of the options by
-// consumer. It checks the names that the person has given.
+// matchBrokers returns the consumers that are neither effects nor timers, and the brokers of the
+// options by consumer. It checks the names that the person has given.
 func (x *recoverer) matchBrokers() ([]yekbar.ConsumerStatus, map[string]broker.Source, error) {
 	hasNoBroker := func(c yekbar.ConsumerStatus) bool { return operate.IsEffect(c) || operate.IsTimer(c) }
 	consumers := slices.DeleteFunc(slices.Clone(x.consumers), hasNoBroker)
