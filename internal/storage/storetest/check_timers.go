@@ -261,14 +261,24 @@ func timersInTurn[Tx any](e *env[Tx]) {
 	}
 }
 
-// timersApart looks for InnoDB's locks of gaps, which would stop the neighbours of a key.
+// timersApart looks for InnoDB's locks of gaps, which would stop the neighbours of a key. A
+// statement takes one if its row is missing. A deleted row counts as missing only once InnoDB has
+// purged it, at a time of its choice. So only the key "absent" shows such a lock in every run.
 func timersApart[Tx any](e *env[Tx]) {
 	e.needLockWait()
-	for _, change := range []timerChange{setting(timer("b", hour, "new")), setting(timer("b", hour, "moved")), cancelling("b"), cancelling("b")} {
-		e.whileChangingTimers(change, true, func() {
-			e.awaitTimers(e.startTimers(setting(timer("a", hour, "before")), setting(timer("c", hour, "after"))))
-			e.awaitTimers(e.startTimers(cancelling("a"), cancelling("c")))
+	whileNeighboursChange := func(id string, change timerChange, commit bool) {
+		before, after := id[:len(id)-1], id+"+"
+		e.whileChangingTimers(change, commit, func() {
+			e.awaitTimers(e.startTimers(setting(timer(before, hour, "before")), setting(timer(after, hour, "after"))))
+			e.awaitTimers(e.startTimers(cancelling(before), cancelling(after)))
 		})
+	}
+
+	for _, id := range e.timersInEachState() {
+		whileNeighboursChange(id, cancelling(id), false)
+		whileNeighboursChange(id, setting(timer(id, hour, "new")), true)
+		whileNeighboursChange(id, setting(timer(id, hour, "moved")), true)
+		whileNeighboursChange(id, cancelling(id), true)
 	}
 }
 
