@@ -51,7 +51,8 @@ func moveDueTimesSQL(ctx context.Context, store storage.Backend, d time.Duration
 func earlier(dialect schema.Dialect, column string, d time.Duration) string {
 	switch dialect {
 	case schema.PostgreSQL:
-		return fmt.Sprintf("%s - interval '%d microseconds'", column, d.Microseconds())
+		// Before PostgreSQL 15, a number within the quotes may have only 32 bits. That is 35 minutes.
+		return fmt.Sprintf("%s - %d * interval '1 microsecond'", column, d.Microseconds())
 	case schema.SQLite:
 		return fmt.Sprintf("strftime('%%Y-%%m-%%dT%%H:%%M:%%fZ', %s, '%s')", column, sqltext.Duration(dialect, -d))
 	default:
