@@ -197,11 +197,17 @@ func fixture(t *testing.T) *brokertest.Fixture {
 		}
 		server.Close()
 	})
+
+	lease := 30 * time.Second
+	if brokertest.WaitsForLease(t) {
+		lease = 2 * time.Second
+	}
+
 	undecodable := []byte(`{"specversion":"1.0","id":`)
 	return &brokertest.Fixture{
 		Source: func(context.Context) (broker.Source, error) {
 			return b.source(webhook.Config{
-				Topic: "orders", Format: webhook.CloudEvents, Secrets: []string{secret}, Wait: 2 * time.Second, QueueWait: 50 * time.Millisecond,
+				Topic: "orders", Format: webhook.CloudEvents, Secrets: []string{secret}, Wait: lease, QueueWait: 50 * time.Millisecond,
 				MaxBody: 2 << 20, RetryAfter: time.Second, Logger: slog.New(slog.DiscardHandler),
 			})
 		},
