@@ -23,7 +23,7 @@ func moveDueTimesSQL(ctx context.Context, store storage.Backend, d time.Duration
 	nowText := "'" + sqltext.Time(dialect, now) + "'"
 	thenText := "'" + sqltext.Time(dialect, now.Add(d)) + "'"
 	moved := func(column string) string {
-		return fmt.Sprintf("%s = CASE WHEN %[1]s > %s THEN %s ELSE %s END", column, thenText, earlier(dialect, column, d), nowText)
+		return fmt.Sprintf("%s = CASE WHEN %[1]s > %s THEN %s ELSE %s END", column, thenText, sqltext.Earlier(dialect, column, d), nowText)
 	}
 	update := func(table, set, where string) string {
 		return "UPDATE " + names.Table(dialect, table) + " SET " + set + " WHERE " + where
@@ -44,19 +44,6 @@ func moveDueTimesSQL(ctx context.Context, store storage.Backend, d time.Duration
 		if err := execAll(ctx, db, statements); !isLockConflict(err) {
 			return err
 		}
-	}
-}
-
-// earlier returns the expression for a column's time less d.
-func earlier(dialect schema.Dialect, column string, d time.Duration) string {
-	switch dialect {
-	case schema.PostgreSQL:
-		// Before PostgreSQL 15, a number within the quotes may have only 32 bits. That is 35 minutes.
-		return fmt.Sprintf("%s - %d * interval '1 microsecond'", column, d.Microseconds())
-	case schema.SQLite:
-		return fmt.Sprintf("strftime('%%Y-%%m-%%dT%%H:%%M:%%fZ', %s, '%s')", column, sqltext.Duration(dialect, -d))
-	default:
-		return fmt.Sprintf("%s - INTERVAL %d MICROSECOND", column, d.Microseconds())
 	}
 }
 

@@ -82,7 +82,9 @@ func (s *txSession) deleteTimer(ctx context.Context, consumer, messageID string)
 			return err
 		}
 	}
-	return s.exec(ctx, query.Clauses("DELETE FROM "+s.store.sql.held, query.OfMessage), consumer, messageID)
+
+	_, err := s.store.execIn(ctx, s.tx, s.store.sql.deleteHeld, consumer, messageID)
+	return err
 }
 
 // upsertTimerClaim inserts a parked claim. If the timer has a claim, it makes the assignments set

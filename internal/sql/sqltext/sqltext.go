@@ -81,6 +81,18 @@ func Later(d schema.Dialect) string {
 	return "strftime('%Y-%m-%dT%H:%M:%fZ', 'now', ?)"
 }
 
+// Earlier is a column's time less v. It has no placeholder.
+func Earlier(d schema.Dialect, column string, v time.Duration) string {
+	switch d {
+	case schema.PostgreSQL:
+		// Before PostgreSQL 15, a number within the quotes may have only 32 bits. That is 35 minutes.
+		return fmt.Sprintf("%s - %d * interval '1 microsecond'", column, v.Microseconds())
+	case schema.MariaDB:
+		return fmt.Sprintf("%s - INTERVAL %d MICROSECOND", column, v.Microseconds())
+	}
+	return fmt.Sprintf("strftime('%%Y-%%m-%%dT%%H:%%M:%%fZ', %s, '%s')", column, Duration(d, -v))
+}
+
 // Once makes an expression with [Now] or [Later] fit for a comparison with an indexed column.
 // PostgreSQL reads its clock again for each row, so it can't search an index for that time. But it
 // evaluates a subquery only once.

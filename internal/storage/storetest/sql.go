@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -56,7 +57,7 @@ func (s SQL[Tx]) Fill(t testing.TB, i *Instance[Tx]) {
 	i.Held = s.count(schema.HeldMessages)
 	i.Later = func(ctx context.Context, d time.Duration) error {
 		if i.Linked != nil { // other stores may lack the table
-			if err := s.Outside(ctx, "UPDATE "+s.Table(schema.MessageLinks)+" SET added_at = "+s.before("added_at", d)); err != nil {
+			if err := s.Outside(ctx, "UPDATE "+s.Table(schema.MessageLinks)+" SET added_at = "+sqltext.Earlier(schema.Dialect(s.Dialect), "added_at", d)); err != nil {
 				return fmt.Errorf("storetest: move the times of links: %w", err)
 			}
 		}
@@ -195,23 +196,13 @@ func (s SQL[Tx]) later(ctx context.Context, d time.Duration) error {
 	for table, columns := range times {
 		var sets []string
 		for _, c := range columns {
-			sets = append(sets, c+" = "+s.before(c, d))
+			sets = append(sets, c+" = "+sqltext.Earlier(schema.Dialect(s.Dialect), c, d))
 		}
 		if err := s.Outside(ctx, "UPDATE "+s.Table(table)+" SET "+strings.Join(sets, ", ")); err != nil {
 			return fmt.Errorf("storetest: move the times of table %s: %w", table, err)
 		}
 	}
 	return nil
-}
-
-func (s SQL[Tx]) before(column string, d time.Duration) string {
-	switch s.Dialect {
-	case "postgresql":
-		return fmt.Sprintf("%s - %d * interval '1 microsecond'", column, d.Microseconds())
-	case "mariadb":
-		return fmt.Sprintf("%s - INTERVAL %d MICROSECOND", column, d.Microseconds())
-	}
-	return fmt.Sprintf("strftime('%%Y-%%m-%%dT%%H:%%M:%%fZ', %s, '%+.3f seconds')", column, -d.Seconds())
 }
 
 // quote makes an SQL literal of a string without backslashes.
