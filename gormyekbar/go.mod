@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.27.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270108202756-0d13d59d7c85
+	github.com/yekbar-go/yekbar v0.0.0-20270108213741-b692374ffc10
 	gorm.io/gorm v1.31.2
 )
 
