@@ -142,7 +142,10 @@ func TestCrashes(t *testing.T) {
 				if calls.Add(1) > 1 {
 					return apply(tx, m)
 				}
-				sleep(time.Minute)
+
+				// The other worker looks every five seconds. At the very moment of the rollback
+				// it could count a crash: see rule 10 of the guarantees. So this ends in between.
+				sleep(62 * time.Second)
 				return errors.New("no price yet")
 			}, yekbar.Config{Timeout: 2 * time.Minute})
 			if err != nil {
