@@ -78,7 +78,7 @@ func newShop(t *testing.T) *shop {
 	s := &shop{
 		t:       t,
 		pool:    must.Get(pgxstore.Open(t.Context(), drivers.MigratedPostgreSQL(t))),
-		broker:  membroker.New(membroker.Config{Topics: []string{"orders", "returns"}}),
+		broker:  membroker.New(membroker.Config{Topics: []string{"orders", "returns", "refunds"}}),
 		probes:  &http.Server{Addr: "127.0.0.1:0"},
 		spans:   tracetest.NewSpanRecorder(),
 		metrics: sdkmetric.NewManualReader(),
@@ -101,6 +101,10 @@ func newShop(t *testing.T) *shop {
 	// This consumer pauses itself, which makes the probes fail.
 	fails := func(context.Context, pgx.Tx, *yekbar.Message) error { return errOfHandler }
 	s.Consume("returns", s.broker.Source("returns"), fails, yekbar.Config{}, worker.Config{FailureLimit: 2})
+
+	// A message has a row of attempts only until it is parked or dead. This one stays in its worker.
+	staysLong := worker.Config{Backoff: yekbar.Backoff{Min: time.Hour, Max: time.Hour}, ParkAfter: 2 * time.Hour}
+	s.Consume("refunds", s.broker.Source("refunds"), fails, yekbar.Config{}, staysLong)
 	return s
 }
 
@@ -173,6 +177,7 @@ func serve(w http.ResponseWriter, r *http.Request, _ pgx.Tx) error {
 }
 
 // causeFailures sends messages and requests that end as 11 dead letters and a dead outbox message.
+// A refund waits for its second attempt.
 func (s *shop) causeFailures() {
 	publish := func(topic, id, messageType, payload string) {
 		m := &yekbar.Message{Topic: topic, ID: id, Type: messageType, Payload: []byte(payload)}
@@ -187,6 +192,7 @@ func (s *shop) causeFailures() {
 	for i := range 4 {
 		publish("returns", fmt.Sprint("return-", i), "", payload)
 	}
+	publish("refunds", "refund-0", "", payload)
 
 	s.answers.WriteString(post(s.hooks, "Webhook-Id", "waits"))
 	s.answers.WriteString(post(s.hooks, "Webhook-Id", "dies"))

@@ -103,14 +103,16 @@ func around(text, word string) string {
 
 // hasSettled returns nil once all messages of causeFailures have failed.
 func (s *shop) hasSettled() error {
-	var dead, unsent int
+	var dead, unsent, waiting int
 	err := s.pool.QueryRow(s.t.Context(), `SELECT
 		(SELECT count(*) FROM yekbar.held_messages WHERE state = $1 AND consumer_name <> 'returns'),
-		(SELECT count(*) FROM yekbar.outbox_messages WHERE errors LIKE '%413%')`, string(yekbar.StateDead)).Scan(&dead, &unsent)
+		(SELECT count(*) FROM yekbar.outbox_messages WHERE errors LIKE '%413%'),
+		(SELECT count(*) FROM yekbar.attempts WHERE message_id = 'refund-0' AND failed = 1)`, string(yekbar.StateDead)).Scan(&dead, &unsent, &waiting)
 
 	pausedItself := strings.Contains(fmt.Sprint(s.Ready()), `"returns": handler`)
-	if err != nil || dead != 11 || unsent != 1 || !pausedItself {
-		return fmt.Errorf("%d dead letters, %d dead outbox messages, readiness %v, error %v", dead, unsent, s.Ready(), err) //nolint:errorlint // both may be nil
+	if err != nil || dead != 11 || unsent != 1 || waiting != 1 || !pausedItself {
+		return fmt.Errorf("%d dead letters, %d dead outbox messages, %d failed refunds, readiness %v, error %v", //nolint:errorlint // both may be nil
+			dead, unsent, waiting, s.Ready(), err)
 	}
 	return nil
 }
