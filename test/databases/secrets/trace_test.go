@@ -111,8 +111,8 @@ func (s *shop) hasSettled() error {
 
 	pausedItself := strings.Contains(fmt.Sprint(s.Ready()), `"returns": handler`)
 	if err != nil || dead != 11 || unsent != 1 || waiting != 1 || !pausedItself {
-		return fmt.Errorf("%d dead letters, %d dead outbox messages, %d failed refunds, readiness %v, error %v", //nolint:errorlint // both may be nil
-			dead, unsent, waiting, s.Ready(), err)
+		return fmt.Errorf("%d dead letters, %d dead outbox messages, %d failed refunds, readiness %v, error %v",
+			dead, unsent, waiting, s.Ready(), err) //nolint:errorlint // both may be nil
 	}
 	return nil
 }
