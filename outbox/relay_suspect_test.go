@@ -72,7 +72,7 @@ func TestAMessageOnWhichTheServerHangsUpDies(t *testing.T) {
 			pass(time.Minute)
 			l.addTo("t", many("b", 300)...)
 		}},
-		"a topic for each device": {dead: 6, arrived: 594, add: func(l *lab) {
+		"a topic for each device": {dead: 6, arrived: 595, add: func(l *lab) {
 			for i, topic := range many("device", 600) {
 				if i%100 == 0 {
 					topic += "/poison"
@@ -80,6 +80,10 @@ func TestAMessageOnWhichTheServerHangsUpDies(t *testing.T) {
 				l.addTo(topic, "")
 				pass(50 * time.Millisecond)
 			}
+
+			// Bad messages may happen to be tried last. That looks like an outage until another one passes.
+			pass(time.Minute)
+			l.addTo("a late device", "")
 		}},
 		"large ones, and nothing else": {dead: 3, add: func(l *lab) {
 			tx := l.begin()
