@@ -31,7 +31,7 @@ func (s *shop) ask(script string) string {
 // A recovery has what docs/runbooks/restore.md leaves open.
 type recovery struct {
 	clients func() // they repeat their requests
-	flags   string // for yekbar recover, from docs/reference/recovery.md
+	flags   string // for yekbar recover, such as --same-keys-since
 	unknown int    // how many calls the person has to settle
 	atOnce  bool   // without ageSignsOfLife
 }

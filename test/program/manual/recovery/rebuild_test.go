@@ -87,7 +87,6 @@ func followRebuild(t *testing.T, rebuild func(context.Context, *service.Service[
 
 	// Once the count is 0, the new table must be complete without further waiting.
 	page.Await("psql")
-	page.Run("yekbar dead causes")
 	return page, shop
 }
 

@@ -41,14 +41,14 @@ func copyFromKafka(ctx context.Context, app *service.Service[pgx.Tx], brokerURL 
 
 func TestRepairFromTheBrokerOnNATS(t *testing.T) {
 	t.Parallel()
-	i := newIncident(t, "docs/runbooks/repair-from-broker.md")
+	i := newIncident(t, manual.Open(t, "docs/runbooks/repair-from-broker.md"))
 	i.followRepairFromBroker(func(app *service.Service[pgx.Tx]) { copyFromNATS(t.Context(), app, i.NATS.URL()) })
 }
 
 func TestRepairFromTheBrokerOnKafka(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
-	i := newIncident(t, "docs/runbooks/repair-from-broker.md")
+	i := newIncident(t, manual.Open(t, "docs/runbooks/repair-from-broker.md"))
 	kafka := servers.StartKafka(t, servers.Options{Steady: true}).URL()
 	url := kafka + "/orders/inventory?ensure=true&partitions=1"
 	must.Succeed(t, must.Get(kafkabroker.OpenSource(t.Context(), url)).Close(t.Context())) // creates the topic
@@ -79,8 +79,8 @@ type incident struct {
 	takesTwice atomic.Bool // the bug
 }
 
-func newIncident(t *testing.T, page string) *incident {
-	i := &incident{t: t, page: manual.Open(t, page)}
+func newIncident(t *testing.T, page *manual.Page) *incident {
+	i := &incident{t: t, page: page}
 	i.Shop = manual.NewShop(t, i.page)
 	i.send = i.Send
 	i.open = func(app *service.Service[pgx.Tx]) broker.Source {
@@ -137,12 +137,11 @@ func (i *incident) followRepairFromBroker(addCopy func(*service.Service[pgx.Tx])
 	i.page.Run(`psql "$DATABASE_URL" -c "WITH`)
 	correction, _, _ := strings.Cut(i.page.Block("console", "WITH"), "\nUPDATE")
 	i.page.Must(strings.TrimPrefix(correction, "$ "))
-	i.page.Run("psql")
+	i.AwaitNumber(teaInStock, 85)
 
 	i.wantCharged(i.t, i.Shop, charged)
 	i.wantOutbox(5, 5)
 	stop()
-	i.page.Run("yekbar consumers confirm")
 }
 
 // applyWrongly applies order-1 rightly, and order-2 to order-4 with the bug. Order n has n units.

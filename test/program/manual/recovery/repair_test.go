@@ -14,7 +14,7 @@ import (
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 )
 
-// This file has the code of docs/runbooks/run-again.md.
+// This file has the code that docs/runbooks/run-again.md shows or describes.
 
 type repair struct {
 	pool             *pgxpool.Pool
@@ -22,9 +22,6 @@ type repair struct {
 	payouts, refunds *effect.Effect[pgx.Tx]
 	box              *outbox.Outbox[pgx.Tx]
 }
-
-// The repair waits for the end of a payout, because the bank may still decline it.
-const repairable = `FROM wrong_fees WHERE status IN ('paid', 'dropped')`
 
 func (r repair) all(ctx context.Context) error {
 	rows, err := r.pool.Query(ctx, `SELECT id `+repairable+` ORDER BY id`)
@@ -46,6 +43,9 @@ func (r repair) all(ctx context.Context) error {
 	}
 	return nil
 }
+
+// The repair waits for the end of a payout, because the bank may still decline it.
+const repairable = `FROM wrong_fees WHERE status IN ('paid', 'dropped')`
 
 func (r repair) one(ctx context.Context, tx pgx.Tx, order string) error {
 	// Lock the row, and look again. Another run may have repaired it meanwhile.

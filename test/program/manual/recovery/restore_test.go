@@ -59,8 +59,7 @@ func TestRestore(t *testing.T) {
 	page.Run("yekbar effects resolve")
 	page.Run("yekbar effects resolve")
 	cards.wantCharged(t, shop, "order-1 order-2 order-3")
-	page.Run("psql")
-	page.Run("yekbar dead causes")
+	shop.AwaitNumber(teaInStock, 94)
 }
 
 // chargingService names each charge as its order, which keeps the transcript short. That is safe

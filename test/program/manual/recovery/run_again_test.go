@@ -146,7 +146,6 @@ func (i *wrongFeeIncident) pause() {
 
 func (i *wrongFeeIncident) findWrongRows() {
 	i.run(`psql "$DATABASE_URL" -c "CREATE VIEW wrong_fees`)
-	i.run("psql")
 }
 
 func (i *wrongFeeIncident) dropWaitingPayouts() {
@@ -243,7 +242,6 @@ func (i *wrongFeeIncident) check() {
 	i.run(`psql "$DATABASE_URL" -c "CREATE TABLE bank_payments`)
 	i.unexplained = i.run("psql")
 	i.stop()
-	i.run(`psql "$DATABASE_URL" -c "DROP VIEW`)
 }
 
 func (i *wrongFeeIncident) wantNoMistake() {

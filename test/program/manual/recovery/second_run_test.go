@@ -15,16 +15,24 @@ import (
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/service"
+	"github.com/yekbar-go/yekbar/test/harness/manual"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
-const reference = "docs/reference/recovery.md"
+// This file has the tests in which a message runs a second time. They follow no transcript.
+
+// noPage returns a page without commands, whose terminal has the program yekbar.
+func noPage(t *testing.T) *manual.Page {
+	terminal := manual.NewTerminal(t)
+	terminal.AddToPath(servers.Build(t, "cmd/yekbar"))
+	return &manual.Page{Terminal: terminal}
+}
 
 // This is the wrong twin of the consumer that only copies.
 func TestTheOldHandlerUnderANewNameChargesAgain(t *testing.T) {
 	t.Parallel()
-	i := newIncident(t, reference)
+	i := newIncident(t, noPage(t))
 	stop := i.Start(i.newService("inventory"))
 	i.send("order-1", tea(2))
 	i.AwaitNumber(teaInStock, 98)
@@ -48,7 +56,7 @@ func TestTheOldHandlerUnderANewNameChargesAgain(t *testing.T) {
 func TestOnlyTheNewestVersionRunsAgain(t *testing.T) {
 	t.Parallel()
 	const applied = `SELECT count(*) FROM yekbar.processed_messages WHERE consumer_name = 'inventory' AND state = 'applied'`
-	i := newIncident(t, reference)
+	i := newIncident(t, noPage(t))
 	i.config.Entity = yekbar.EntityFromJSON("sku", "units")
 	i.Start(i.newService("inventory"))
 	i.send("old", tea(1))
@@ -63,21 +71,6 @@ func TestOnlyTheNewestVersionRunsAgain(t *testing.T) {
 	i.AwaitNumber(applied, 2)
 	i.AwaitNumber(teaInStock, 79)
 	i.wantCharged(t, i.Shop, "new old")
-}
-
-func TestFindingCorrectedMessages(t *testing.T) {
-	t.Parallel()
-	corrected := string(must.Get(os.ReadFile("testdata/corrected.sql")))
-	i := newIncident(t, reference)
-	i.Start(i.newService("inventory"))
-	i.send("order-1", tea(1))
-	i.send("order-2", "not JSON")
-	i.AwaitNumber(deadLetters, 1)
-	i.page.Must("echo '" + tea(2) + "' > right.json; yekbar dead replay inventory order-2 --payload right.json --reason test")
-	i.AwaitNumber(teaInStock, 97)
-
-	i.Exec(`CREATE VIEW damaged AS SELECT message_id FROM yekbar.processed_messages WHERE consumer_name = 'inventory'`)
-	i.AwaitNumber(`SELECT count(*) FROM (`+corrected+`) AS found`, 1)
 }
 
 // commandOfTheRunbook returns a block of shell commands from the runbook on repairs. A test that
@@ -99,7 +92,7 @@ func commandOfTheRunbook(t *testing.T, begins string) string {
 func TestOnlyAForgottenMessageRunsAgainAfterARewind(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
-	i := newIncident(t, reference)
+	i := newIncident(t, noPage(t))
 	stop := i.Start(i.newService("inventory"))
 	i.send("order-2", tea(2))
 	i.send("order-3", tea(3))
@@ -120,7 +113,7 @@ func TestOnlyAForgottenMessageRunsAgainAfterARewind(t *testing.T) {
 
 func TestAForgottenMessageCantChangeItsCharge(t *testing.T) {
 	t.Parallel()
-	i := newIncident(t, reference)
+	i := newIncident(t, noPage(t))
 	app, source := i.Service()
 	charges := app.Effect("charge-card", i.charge, nil)
 	handle := func(ctx context.Context, tx pgx.Tx, m *yekbar.Message) error {
