@@ -27,6 +27,9 @@ func scalingPage() string {
 }
 
 // waitingWork runs the query of docs/production/scale-to-zero.md, and reads its result as KEDA does.
+//
+// The query stays cheap because each part stops at 1,000 rows. If that many are due but blocked, other
+// work may hide behind them. The result is then at least 1, so that a process stays.
 func waitingWork(t *testing.T, db *sql.DB, d sqlstore.Dialect) (n float64) {
 	t.Helper()
 	trigger := map[sqlstore.Dialect]string{sqlstore.PostgreSQL: "postgresql", sqlstore.MariaDB: "mysql"}[d]

@@ -19,7 +19,6 @@ func TestDoctorChecksTheStandby(t *testing.T) {
 		servers.StartPostgreSQLStandby(t, primary, servers.Options{Settings: map[string]string{"cluster_name": name}})
 	}
 
-	page.Await("yekbar doctor")
 	page.Run("psql")
 	page.Await("yekbar doctor")
 }

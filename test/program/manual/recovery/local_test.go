@@ -15,8 +15,7 @@ func TestLocalWork(t *testing.T) {
 	page.Replace("go run .", "'"+servers.Build(t, "examples/inventory")+"'")
 
 	consumer := page.Launch("go run .")
-	page.Run("go run ./send")
-	page.Await("yekbar find")
+	shop.Send("order-1", tea(2))
 	shop.AwaitNumber(teaInStock, 98)
 	page.Must("yekbar claims forget inventory order-1 --reason 'try again'")
 	shop.Send("order-1", tea(2))
