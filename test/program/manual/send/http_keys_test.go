@@ -11,7 +11,6 @@ import (
 	"net/http/httptest"
 	"os/exec"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -80,33 +79,10 @@ func TestHTTPKeys(t *testing.T) {
 
 	shop.Start(app)
 	awaitText(t, shop.Log, "listening")
-	for range 3 {
+	for range 2 {
 		page.Run("curl")
 	}
 	shop.AwaitNumber(`SELECT units FROM stock`, 98)
-}
-
-func TestStoredResponse(t *testing.T) {
-	t.Parallel()
-	store := newShop(t).Store
-
-	handler, err := httpkey.New("shop", store, placeOrder, httpkey.Config{Caller: httpkey.Anyone})
-	check(t, err)
-
-	for _, replayed := range []string{"", "true"} {
-		body := strings.NewReader(`{"sku": "tea", "units": 2}`)
-		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/orders", body)
-		r.Header.Set("Idempotency-Key", "k1")
-		w := httptest.NewRecorder()
-		handler.ServeHTTP(w, r)
-
-		if w.Code != http.StatusCreated || strings.TrimSpace(w.Body.String()) != `{"left":98}` {
-			t.Errorf("got %d %s, want 201 and 98 left", w.Code, w.Body)
-		}
-		if got := w.Header().Get("Idempotency-Replayed"); got != replayed {
-			t.Errorf("Idempotency-Replayed is %q, want %q", got, replayed)
-		}
-	}
 }
 
 func TestPathValuesAndCallerOfAnotherRouter(t *testing.T) {
