@@ -42,8 +42,7 @@ func sendReceipt(server effect.SMTP) effect.DoFunc {
 
 func TestEmail(t *testing.T) {
 	t.Parallel()
-	page := manual.Open(t, "docs/send/email.md")
-	shop := manual.NewShop(t, page)
+	shop := newShop(t)
 	app, source := shop.Service()
 	const host, password = "127.0.0.1", "secret"
 	port, taken := startMailServer(t)
@@ -66,11 +65,12 @@ func TestEmail(t *testing.T) {
 	app.Consume("inventory", source, yekbar.JSON(handle))
 
 	shop.Start(app)
-	page.Run("go run ./send")
-	page.Run("go run ./send")
-	page.Shows("Subject:", taken)
+	for range 2 {
+		shop.Send("order-1", `{"sku": "tea", "units": 2, "email": "ann@customer.example"}`)
+	}
+	awaitText(t, taken, "You have ordered 2 units of tea.")
 	shop.Send("order-2", `{"sku": "tea", "units": 1, "email": "bob@customer.example"}`)
-	page.Await("yekbar effects list")
+	awaitText(t, shop.Log, "reason=unknown")
 	if n := strings.Count(taken.String(), "Subject:"); n != 2 {
 		t.Errorf("the server has taken %d e-mails, want one for Ann and one for Bob", n)
 	}

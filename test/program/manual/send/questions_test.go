@@ -139,3 +139,30 @@ func TestAPersonCancelsAPlannedCall(t *testing.T) {
 		t.Errorf("the calls were %s, want those of order-1 and order-8", got)
 	}
 }
+
+func TestARepeatedRequestGetsItsReplyAgain(t *testing.T) {
+	t.Parallel()
+	shop := newShop(t)
+	app, source := shop.Service()
+	store := shop.Store
+	box := app.OutboxWithoutRelay()
+
+	count := func(ctx context.Context, tx pgx.Tx, m *yekbar.Message) ([]byte, error) {
+		var units string
+		err := tx.QueryRow(ctx, `SELECT units::text FROM stock WHERE sku = $1`, string(m.Payload)).Scan(&units)
+		return []byte(units), err
+	}
+	reply := func(request *yekbar.Message, units []byte) *yekbar.Message {
+		return &yekbar.Message{Topic: "stock.counted", Subject: request.ID, Payload: units}
+	}
+	replier, err := outbox.NewReplier("counts", store, count, yekbar.Config{}, box, reply)
+	if app.Check(err) {
+		app.Worker(source, replier)
+	}
+
+	shop.Start(app)
+	for replies := 1; replies <= 2; replies++ {
+		shop.Send("request-1", "tea")
+		shop.AwaitNumber(`SELECT count(*) FROM yekbar.outbox_messages`, replies)
+	}
+}

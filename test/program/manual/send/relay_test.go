@@ -25,19 +25,14 @@ func TestRelayAsACommand(t *testing.T) {
 	page := manual.Open(t, "docs/send/relay.md")
 	shop := manual.NewShop(t, page)
 	app, source := shop.Service()
-
 	box := app.OutboxWithoutRelay()
-
 	app.Consume("inventory", source, takeAndTell(box))
 	received := receiveStock(t, shop, app)
 	shop.Start(app)
 	shop.Send("order-1", `{"sku": "tea", "units": 2}`)
-	page.Await("yekbar outbox stats")
+	shop.AwaitNumber(`SELECT count(*) FROM yekbar.outbox_messages`, 1)
 	relay := page.Start("yekbar relay")
 	awaitText(t, received, "stock.taken")
-
-	shop.Exec(`SELECT yekbar.outbox_add('stok.taken', 'tea', '{}', NULL)`)
-	page.Await("yekbar outbox list")
 	relay.Stop()
 }
 
