@@ -16,7 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
-// manualsFailoverClient and manualsClusterClient have the code of docs/reference/brokers.md.
+// manualsFailoverClient and manualsClusterClient have the settings of docs/brokers/redis.md.
 func manualsFailoverClient(sentinels []string, dialer *vanishingDialer) redis.UniversalClient {
 	client := redis.NewFailoverClient(&redis.FailoverOptions{
 		MasterName:      "main",

@@ -21,7 +21,7 @@ import (
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
-// docs/reference/brokers.md shows the next three declarations.
+// docs/brokers/sqs-in-lambda.md shows the next three declarations.
 
 type sqsEvent struct{ Records []types.Message }
 

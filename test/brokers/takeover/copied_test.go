@@ -232,7 +232,7 @@ func TestARecoveryGoesBackOnlyToTheMove(t *testing.T) {
 
 // mirrorRecipe returns the manual's settings for MirrorMaker, with the site's names.
 func (s *kafkaSite) mirrorRecipe() map[string]string {
-	page := string(must.Get(os.ReadFile("../../../docs/reference/kafka.md")))
+	page := string(must.Get(os.ReadFile("../../../docs/brokers/kafka-to-another-cluster.md")))
 	_, recipe, _ := strings.Cut(page, "it needs these settings:\n\n")
 	recipe, _, _ = strings.Cut(recipe, "\n\n")
 
@@ -257,7 +257,7 @@ func (s *kafkaSite) abortAnOrder() {
 	must.Succeed(s, client.EndTransaction(s.Context(), kgo.TryAbort))
 }
 
-// TestAMoveWithMirrorMaker follows the steps of docs/reference/kafka.md.
+// TestAMoveWithMirrorMaker follows the steps of docs/brokers/kafka-to-another-cluster.md.
 func TestAMoveWithMirrorMaker(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()

@@ -25,7 +25,8 @@ import (
 	"github.com/yekbar-go/yekbar/webhook"
 )
 
-// fromSlack is the recipe of docs/brokers/webhooks.md.
+// fromSlack checks the signature of Slack's Events API, and then passes the request to source.
+// docs/brokers/webhooks.md tells its readers to copy this function.
 func fromSlack(secret string, source http.Handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 1<<20))
