@@ -1,7 +1,6 @@
 package production_test
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -29,27 +28,31 @@ func TestChangeAConsumer(t *testing.T) {
 		app.Consume("warehouse", source, yekbar.JSON(takeStock))
 		return app
 	}
-	var refusal strings.Builder
+	wantRefusal := func(words string) {
+		t.Helper()
+		if err := withNewNames().Run(t.Context()); err == nil || !strings.Contains(err.Error(), words) {
+			t.Fatalf("Run returned %v, want an error with %q", err, words)
+		}
+	}
 
 	stopOld := startQuickstart(shop)
-	fmt.Fprint(&refusal, withNewNames().Run(t.Context()))
-	page.Shows("seems to replace", &refusal)
+	wantRefusal("seems to replace")
 
 	app, source := shop.Service()
 	app.Consume("warehouse", source, yekbar.JSON(takeStock), worker.Config{
 		FormerNames: []string{"inventory"},
 	})
 	stop := shop.Start(app)
-	page.Shows("former name", shop.Log)
+	await.True(t, 2*time.Minute, "the new worker waits for the old one", func() bool {
+		return strings.Contains(shop.Log.String(), "former name")
+	})
 	stopOld()
 	shop.Send("order-1", twoTeas)
 	awaitDuplicates(t, app, 1)
-	page.Run("yekbar find")
 	stop()
 
 	// A new durable consumer gets both copies of order-1 again.
-	fmt.Fprint(&refusal, withNewNames().Run(t.Context()))
-	page.Shows("is registered for", &refusal)
+	wantRefusal("is registered for")
 	page.Run("yekbar consumers confirm warehouse --subscription")
 	app = withNewNames()
 	stop = shop.Start(app)

@@ -65,5 +65,4 @@ func TestChangeIDs(t *testing.T) {
 	}
 	shop.AwaitNumber(countClaims, 6)
 	shop.AwaitNumber(teaInStock, 94)
-	page.Run("psql")
 }

@@ -47,9 +47,11 @@ func TestDatabaseAccess(t *testing.T) {
 	must.Get(admin.Exec(t.Context(), "DELETE FROM yekbar.audit_log WHERE id = 5000"))
 
 	must.Get(admin.Exec(t.Context(), "REVOKE DELETE ON yekbar.processed_messages FROM shop"))
-	page.Run("yekbar doctor")
+	page.Must(`yekbar doctor --json > findings.json || true`)
+	page.Must(`grep -q 'ON ALL TABLES IN SCHEMA yekbar TO shop' findings.json`)
 
 	page.UseDatabase(servers.StartPgBouncer(t, servers.Options{Upstream: server.URL()}).URL())
 	page.Must("yekbar migrate")
-	page.Run("yekbar doctor")
+	page.Must(`yekbar doctor --json > findings.json`)
+	page.Must(`grep -q 'there is one, such as PgBouncer' findings.json`)
 }

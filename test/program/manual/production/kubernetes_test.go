@@ -25,10 +25,10 @@ func TestKubernetes(t *testing.T) {
 	page.Setenv("NATS_URL", nats.URL())
 	must.Succeed(t, nats.Kill())
 	program := launch(t, page, probedService)
-	page.Await("curl")
+	awaitCommand(t, page, "curl -s 127.0.0.1:8080/readyz | grep 'the broker is unavailable'")
 	page.Must("curl -fsS 127.0.0.1:8080/livez")
 
 	must.Succeed(t, nats.Restart())
-	page.Await("curl")
+	awaitCommand(t, page, "curl -fsS 127.0.0.1:8080/readyz")
 	must.Succeed(t, program.Signal(syscall.SIGTERM))
 }

@@ -2,6 +2,7 @@ package production_test
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -27,15 +28,24 @@ func TestLogs(t *testing.T) {
 	shop := manual.NewShop(t, page)
 	page.Setenv("RELEASE", "v1.42.0")
 	program := launch(t, page, probedService)
-	page.Shows("the service is starting", program)
+	awaitLine(t, program, `"msg":"the service is starting","release":"v1.42.0"`)
+	awaitLine(t, program, `"msg":"consuming"`)
 
 	shop.Send("order-7", `{"sku": "coffee", "units": 2}`)
 	page.Shows("the message failed", program)
 	shop.Send("order-8", "two teas")
-	page.Shows("set aside as dead", program)
+	awaitLine(t, program, `"level":"ERROR","msg":"the message was set aside as dead"`)
 
 	program.Stop()
-	page.Shows("the service is stopping", program)
+	awaitLine(t, program, `"msg":"stopped consuming"`)
+}
+
+// awaitLine waits until a line of the log has a text.
+func awaitLine(t *testing.T, log fmt.Stringer, text string) {
+	t.Helper()
+	await.True(t, 2*time.Minute, "the log has "+text, func() bool {
+		return strings.Contains(log.String(), text)
+	})
 }
 
 func TestAHandlerLogsItsMessage(t *testing.T) {
@@ -68,6 +78,7 @@ func (r reporter) Observe(ctx context.Context, op yekbar.Operation) (context.Con
 	}
 }
 
+// both is the observer that the page describes under "Keep OpenTelemetry too".
 type both struct {
 	*promyekbar.Telemetry
 	own reporter
@@ -94,7 +105,7 @@ func TestAnObserverReportsDuplicatesAndFailures(t *testing.T) {
 	store, logger := shop.Store, shop.Log.Logger()
 
 	app := service.New(store, service.Config{Logger: logger, Observer: reporter{logger}})
-	wantReports(t, page, shop, app)
+	wantReports(t, shop, app)
 }
 
 func TestAnObserverWorksBesideOpenTelemetry(t *testing.T) {
@@ -107,14 +118,14 @@ func TestAnObserverWorksBesideOpenTelemetry(t *testing.T) {
 	telemetry := must.Get(promyekbar.New(otelyekbar.Config{System: "nats", TracerProvider: tracing}))
 
 	app := service.New(shop.Store, service.Config{Logger: logger, Observer: both{telemetry, reporter{logger}}})
-	wantReports(t, page, shop, app)
+	wantReports(t, shop, app)
 	if len(spans.Ended()) == 0 {
 		t.Error("no span has ended")
 	}
 }
 
 // wantReports gives app a duplicate and a failing order, and waits for the reporter's lines.
-func wantReports(t *testing.T, page *manual.Page, shop *manual.Shop, app *service.Service[pgx.Tx]) {
+func wantReports(t *testing.T, shop *manual.Shop, app *service.Service[pgx.Tx]) {
 	t.Helper()
 	source := service.OpenSource(t.Context(), app, natsbroker.OpenSource, shop.SourceURL())
 	app.Consume("inventory", source, yekbar.JSON(takeStock))
@@ -124,10 +135,8 @@ func wantReports(t *testing.T, page *manual.Page, shop *manual.Shop, app *servic
 	shop.Send("order-1", twoTeas)
 	shop.AwaitNumber(teaInStock, 98)
 	shop.Send("order-1", twoTeas)
-	page.Shows("INFO duplicate", shop.Log)
+	awaitLine(t, shop.Log, "INFO duplicate consumer=inventory message=order-1")
 
 	shop.Send("order-7", `{"sku": "coffee", "units": 2}`)
-	await.True(t, 2*time.Minute, "the failure is reported", func() bool {
-		return strings.Contains(shop.Log.String(), "WARN failure consumer=inventory message=order-7")
-	})
+	awaitLine(t, shop.Log, "WARN failure consumer=inventory message=order-7")
 }

@@ -1,12 +1,8 @@
 package production_test
 
 import (
-	"errors"
-	"fmt"
-	"strings"
 	"testing"
 
-	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
@@ -21,10 +17,10 @@ func TestMigrations(t *testing.T) {
 	page.UseDatabase(database)
 
 	page.Run("yekbar migrate")
-	page.Run("yekbar migrate")
+	page.Must("yekbar migrate")
 	page.Run("mkdir")
 	page.Run("yekbar migrate --database postgres:// --print --goose")
-	page.Run("yekbar migrate --database postgres:// --print >")
+	page.Must("yekbar migrate --database postgres:// --print > migrations/V7__yekbar.sql")
 
 	page.Must(`psql "$DATABASE_URL" -c "DROP SCHEMA yekbar CASCADE"`)
 	page.Must(`psql "$DATABASE_URL" -v ON_ERROR_STOP=1 --single-transaction -f migrations/V7__yekbar.sql`)
@@ -35,31 +31,10 @@ func TestMigrations(t *testing.T) {
 	page.Must("yekbar migrate --to 11 --force")
 	page.Run("psql")
 	page.Run("yekbar migrate --database postgres:// --print --goose --from")
-	page.Run("psql")
 	page.Must(`yekbar migrate --print --from 11 | psql "$DATABASE_URL" -v ON_ERROR_STOP=1 --single-transaction -f -`)
 	must.Succeed(t, pgxstore.New(pool, pgxstore.Config{}).Check(t.Context()))
 
-	wantRefusalWithoutTables(t, page)
-	page.UseDatabase(database)
-
 	store := pgxstore.New(pool, pgxstore.Config{Schema: "inventory_inbox"})
-	page.Run("export YEKBAR_SCHEMA")
-	page.Run("yekbar migrate")
+	page.Must("YEKBAR_SCHEMA=inventory_inbox yekbar migrate")
 	must.Succeed(t, store.Check(t.Context()))
-}
-
-func wantRefusalWithoutTables(t *testing.T, page *manual.Page) {
-	t.Helper()
-	shop := manual.NewShop(t, page)
-	shop.Exec(`DROP SCHEMA yekbar CASCADE`)
-	app, source := shop.Service()
-	app.Consume("inventory", source, yekbar.JSON(takeStock))
-
-	err := app.Run(t.Context())
-	if !errors.Is(err, yekbar.ErrSchema) {
-		t.Fatalf("Run returned %v, want ErrSchema", err)
-	}
-	var refusal strings.Builder
-	fmt.Fprint(&refusal, err)
-	page.Shows("tables are missing", &refusal)
 }

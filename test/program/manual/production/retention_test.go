@@ -37,7 +37,7 @@ func TestRetention(t *testing.T) {
 			published_at = now()`)
 
 	page.Run("psql")
-	page.Run("yekbar prune")
+	page.Must("yekbar prune inventory --retention 14d --dry-run --reason 'workers were down'")
 	shop.AwaitNumber(countClaims, 1001)
 	page.Run("yekbar prune")
 	shop.AwaitNumber(countClaims, 1)

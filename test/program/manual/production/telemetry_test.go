@@ -18,6 +18,6 @@ func TestTelemetry(t *testing.T) {
 
 	awaitCommand(t, page, "curl -fsS 127.0.0.1:8080/readyz")
 	page.Must("curl -fsS 127.0.0.1:8080/orders/1 -d '" + twoTeas + "'")
-	page.Await("curl")
+	awaitCommand(t, page, `curl -s 127.0.0.1:8080/metrics | grep '^yekbar_worker_messages_total.*"applied"} 1$'`)
 	program.Stop()
 }
