@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
@@ -27,7 +26,13 @@ func takeStock(ctx context.Context, tx pgx.Tx, m *yekbar.Message) error {
 	return err
 }
 
-func run(ctx context.Context, pool *pgxpool.Pool, source broker.Source) error {
+func run(ctx context.Context, databaseURL string, source broker.Source) error {
+	pool, err := pgxstore.Open(ctx, databaseURL)
+	if err != nil {
+		return err
+	}
+	defer pool.Close()
+
 	store := pgxstore.New(pool, pgxstore.Config{})
 	if err := store.Migrate(ctx); err != nil {
 		return err

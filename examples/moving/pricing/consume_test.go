@@ -16,7 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/store/memstore"
 )
 
-// The code for protobuf in docs/consume/handler.md. It is here because it needs a generated type.
+// The code for protobuf in docs/consume/more-handlers.md. It is here because it needs a generated type.
 func TestAProtobufMessageTakesEffectOnce(t *testing.T) {
 	var cents atomic.Int64
 	setPrice := func(_ context.Context, _ *memstore.Tx, _ *yekbar.Message, e *pb.PriceChanged) error {

@@ -41,8 +41,7 @@ func timed(log *slog.Logger, next yekbar.Handler[pgx.Tx]) yekbar.Handler[pgx.Tx]
 
 func TestHandler(t *testing.T) {
 	t.Parallel()
-	page := manual.Open(t, "docs/consume/handler.md")
-	shop := manual.NewShop(t, page)
+	shop := manual.NewShop(t, manual.Open(t, "docs/consume/more-handlers.md"))
 	shop.Exec(`CREATE TABLE archive (topic text, region text, payload bytea)`)
 	ctx := t.Context()
 	natsURL := shop.NATS.URL()
@@ -52,8 +51,8 @@ func TestHandler(t *testing.T) {
 	copies := service.OpenSource(ctx, app, natsbroker.OpenSource, natsURL+"/ORDERS/archive?ensure=true")
 	app.Consume("archive", copies, archive)
 	stop := shop.Start(app)
-	page.Run("go run ./send")
-	page.Await("psql")
+	shop.Send("order-2", twoTeas)
+	shop.AwaitNumber(countClaims("order-2", "applied"), 2)
 
 	withHeader := message("order-3", twoTeas)
 	withHeader.Header.Set("region", "eu")

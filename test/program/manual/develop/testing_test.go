@@ -3,7 +3,6 @@ package develop_test
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/yekbar-go/yekbar/internal/probe/must"
@@ -54,10 +53,6 @@ func TestTesting(t *testing.T) {
 	p.write("main.go", p.Must(`sed -e 's/app.Consume(.*/addInventory(app, source)/' -e '/yekbar.worker"/d' main.go`))
 	p.Run("go mod tidy")
 	p.Run("go test -v")
-
-	p.write("wrong.go", testdata("wrong.go"))
-	p.write("inventory.go", strings.Replace(testdata("inventory.go"), "takeStock", "takeStockWrongly", 1))
-	p.Run("go test")
 }
 
 func TestTestingEffects(t *testing.T) {

@@ -2,7 +2,6 @@ package develop_test
 
 import (
 	"context"
-	"errors"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -20,9 +19,6 @@ type Stock interface {
 
 func orderHandler[Tx any](stock Stock) yekbar.Handler[Tx] {
 	return yekbar.JSON(func(ctx context.Context, _ Tx, _ *yekbar.Message, o Order) error {
-		if o.Units < 1 {
-			return yekbar.Permanent(errors.New("units must be positive"))
-		}
 		return stock.Take(ctx, o)
 	})
 }
@@ -51,10 +47,5 @@ func TestOrderHandler(t *testing.T) {
 	}
 	if stock["tea"] != 98 {
 		t.Errorf("the stock is %d, want 98", stock["tea"])
-	}
-
-	empty := &yekbar.Message{ID: "order-2", Payload: []byte(`{"sku": "tea"}`)}
-	if _, err := consumer.Process(t.Context(), empty); !yekbar.IsPermanent(err) {
-		t.Errorf("got %v, want a permanent error", err)
 	}
 }

@@ -141,7 +141,7 @@ func TestEffects(t *testing.T) {
 	shop.AwaitNumber(`SELECT units FROM stock`, 98)
 
 	shop.Send("order-3", purchase("A3", "lost-response"))
-	page.Shows("may have taken effect", shop.Log)
+	awaitText(t, shop.Log, "may have taken effect")
 	shop.AwaitNumber(`SELECT count(*) FROM orders WHERE status = 'paid'`, 2)
 	stub.wantOnePayment(t, "A1", "A2", "A3")
 

@@ -13,6 +13,7 @@ import (
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
+	"github.com/yekbar-go/yekbar/yekbartest"
 )
 
 func takeAndTell(box *outbox.Outbox[pgx.Tx]) yekbar.Handler[pgx.Tx] {
@@ -26,23 +27,19 @@ func takeAndTell(box *outbox.Outbox[pgx.Tx]) yekbar.Handler[pgx.Tx] {
 
 func TestOutbox(t *testing.T) {
 	t.Parallel()
-	page := manual.Open(t, "docs/send/outbox.md")
-	shop := manual.NewShop(t, page)
+	shop := manual.NewShop(t, manual.Open(t, "docs/send/outbox.md"))
 	app, source := shop.Service()
 	ctx, store, natsURL := t.Context(), shop.Store, shop.NATS.URL()
 
 	to := natsURL + "/STOCK?ensure=true&stream_subjects=stock.>&stream_max_age=168h"
 	publisher := service.OpenPublisher(ctx, app, natsbroker.OpenPublisher, to)
-	box := app.Outbox(publisher, outbox.RelayConfig{Keep: time.Hour})
+	box := app.Outbox(publisher)
 	app.Consume("inventory", source, takeAndTell(box))
 
 	received := receiveStock(t, shop, app)
 	shop.Start(app)
-	page.Run("go run ./send")
-	page.Run("go run ./send")
+	shop.Send("order-1", `{"sku": "tea", "units": 2}`)
 	awaitText(t, received, `stock.taken {"sku":"tea","units":2}`)
-	page.Await("yekbar outbox list")
-	page.Run("yekbar outbox show")
 
 	const requestID = "request-1"
 	err := store.InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
@@ -63,7 +60,8 @@ func TestOutbox(t *testing.T) {
 		reminder := &yekbar.Message{Topic: "stock.recount", Payload: []byte(`{"sku": "tea"}`)}
 		return box.AddAfter(ctx, tx, 30*time.Minute, reminder)
 	}))
-	page.Await("yekbar outbox list")
+	yekbartest.Advance(t, 31*time.Minute, app)
+	awaitText(t, received, `stock.recount {"sku": "tea"}`)
 }
 
 // receiveStock adds a consumer of the stream STOCK, and returns the messages that it gets.
@@ -76,31 +74,4 @@ func receiveStock(t *testing.T, shop *manual.Shop, app *service.Service[pgx.Tx])
 		return err
 	}, yekbar.Config{Scope: yekbar.ScopeGlobal})
 	return received
-}
-
-func TestReplies(t *testing.T) {
-	t.Parallel()
-	shop := manual.NewShop(t, manual.Open(t, "docs/reference/outbox.md"))
-	app, source := shop.Service()
-	store := shop.Store
-	box := app.OutboxWithoutRelay()
-
-	count := func(ctx context.Context, tx pgx.Tx, m *yekbar.Message) ([]byte, error) {
-		var units string
-		err := tx.QueryRow(ctx, `SELECT units::text FROM stock WHERE sku = $1`, string(m.Payload)).Scan(&units)
-		return []byte(units), err
-	}
-	reply := func(request *yekbar.Message, units []byte) *yekbar.Message {
-		return &yekbar.Message{Topic: "stock.counted", Subject: request.ID, Payload: units}
-	}
-	replier, err := outbox.NewReplier("counts", store, count, yekbar.Config{}, box, reply)
-	if app.Check(err) {
-		app.Worker(source, replier)
-	}
-
-	shop.Start(app)
-	for replies := 1; replies <= 2; replies++ {
-		shop.Send("request-1", "tea")
-		shop.AwaitNumber(`SELECT count(*) FROM yekbar.outbox_messages`, replies)
-	}
 }

@@ -68,7 +68,9 @@ func TestQuickstart(t *testing.T) {
 	page.Run("yekbar find")
 
 	_ = consumer.Signal(syscall.SIGINT) // go run may fail after Ctrl-C, although its program doesn't
-	page.Shows("stopped consuming", consumer)
+	await.True(t, time.Minute, "the consumer has stopped", func() bool {
+		return strings.Contains(consumer.String(), "applied=1 duplicates=1")
+	})
 }
 
 // awaitAcknowledged waits until the consumer has acknowledged n messages. A reader is never faster.

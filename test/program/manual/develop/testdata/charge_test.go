@@ -41,10 +41,7 @@ func TestBillingChargesOnce(t *testing.T) {
 	server := httptest.NewServer(provider)
 	t.Cleanup(server.Close)
 
-	abilities := membroker.Typical()
-	abilities.KeyAffinity = true // as on Kafka; worker.ByKey needs it
-	mem := membroker.New(membroker.Config{Capabilities: abilities})
-
+	mem := membroker.New(membroker.Config{Capabilities: membroker.Typical()})
 	app := service.New(store)
 	addBilling(app, mem.Source("orders"), mem.Publisher(), effect.HTTP{URL: server.URL})
 	check(t, app.Err())
