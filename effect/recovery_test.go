@@ -20,7 +20,7 @@ import (
 	"github.com/yekbar-go/yekbar/worker"
 )
 
-// The tests named TestRecovery… are rows of the tables "Time to recover" in docs/reference/failures.md.
+// The tests named TestRecovery… are rows of the tables "Time to recover" in test/cmd/soak/BENCHMARKS.md.
 
 // A pod is the store of one process. While it is frozen, its writes wait.
 type pod struct {

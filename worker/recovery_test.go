@@ -19,7 +19,7 @@ import (
 	"github.com/yekbar-go/yekbar/worker"
 )
 
-// The tests of this file are rows of the tables "Time to recover" in docs/reference/failures.md. They use
+// The tests of this file are rows of the tables "Time to recover" in test/cmd/soak/BENCHMARKS.md. They use
 // the default timers, in virtual time. With -v they log how long each took.
 
 // onBroker runs a test in virtual time, with a broker that caps may change.

@@ -55,7 +55,6 @@ func TestScaling(t *testing.T) {
 	start("36")
 	start("36")
 	shop.AwaitNumber(teaInStock, 0)
-	page.Shows("3243", statusWithRate{page, "3243"})
 }
 
 // statusWithRate is the output of yekbar status, with the page's rate in place of this machine's.

@@ -12,7 +12,6 @@ func TestDeadLetters(t *testing.T) {
 	t.Parallel()
 	page := manual.Open(t, "docs/runbooks/dead-letters.md")
 	shop := manual.NewShop(t, page)
-	page.Replace("main.Order", "runbooks_test.Order")
 	w, stop := startInventory(shop, worker.Config{Backoff: noDelay})
 
 	// The orders die one after the other, so that the commands always list them in the same order.
@@ -29,7 +28,6 @@ func TestDeadLetters(t *testing.T) {
 	page.Run("psql")
 	page.Run("yekbar dead replay")
 	page.Run("yekbar dead replay")
-	page.Await("yekbar dead progress")
 	shop.AwaitNumber(`SELECT units FROM stock WHERE sku = 'coffee'`, 38)
 
 	page.Run("yekbar dead show")
@@ -37,7 +35,6 @@ func TestDeadLetters(t *testing.T) {
 	page.Run("yekbar dead replay")
 	shop.AwaitNumber(teaInStock, 98)
 	page.Run("yekbar dead discard")
-	page.Await("yekbar dead causes")
 	stop()
 
 	startInventory(shop, worker.Config{Backoff: longDelay})

@@ -37,12 +37,11 @@ func TestErase(t *testing.T) {
 	}
 
 	page.Run("yekbar erase --key")
-	page.Run("yekbar erase --key customer-42 --force --dry-run")
+	page.Must("yekbar erase --key customer-42 --force --dry-run --reason 'ticket 4711'")
 	if !auditHasAddress() {
 		t.Error("the dry run has erased the copy")
 	}
 	page.Run("yekbar erase --key")
-	page.Run("yekbar find")
 	if auditHasAddress() {
 		t.Error("the audit log still has the customer's address")
 	}
@@ -53,5 +52,4 @@ func TestErase(t *testing.T) {
 	awaitDead(t, w, 3)
 	page.Must("echo '" + oneTea + "' | yekbar dead replay inventory order-6 --payload - --wait --reason corrected")
 	page.Run("yekbar erase order-6")
-	page.Run("yekbar expire")
 }

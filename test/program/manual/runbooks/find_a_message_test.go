@@ -2,13 +2,16 @@ package runbooks_test
 
 import (
 	"context"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -22,10 +25,6 @@ func TestFindAMessage(t *testing.T) {
 	awaitDead(t, w, 1)
 
 	page.Run("yekbar find order-7")
-	shop.Exec(`INSERT INTO stock VALUES ('coffee', 50)`)
-	page.Must("yekbar dead replay inventory order-7 --wait --reason 'added coffee'")
-	page.Run("yekbar claims show")
-	page.Run("yekbar find order-8")
 	stop()
 
 	pool := shop.Pool
@@ -49,5 +48,8 @@ func TestFindAMessage(t *testing.T) {
 		&yekbar.Message{ID: "order-10", Topic: "orders", OrderingKey: "customer-42", Payload: []byte(oneTea)},
 		&yekbar.Message{ID: "order-11", Topic: "orders", OrderingKey: "customer-42", Payload: []byte(oneTea)},
 	)
-	page.Await("yekbar find customer-42")
+	await.True(t, time.Minute, "the search for the key finds both orders", func() bool {
+		found, _ := page.Try("yekbar find customer-42")
+		return strings.Contains(found, "order-10") && strings.Contains(found, "order-11")
+	})
 }

@@ -26,9 +26,9 @@ func TestLostMessages(t *testing.T) {
 	shop.AwaitNumber(teaInStock, 90)
 	page.Await("yekbar status")
 
-	page.Run("for n in")
+	page.Must("for n in $(seq 60); do go run ./send order-$n '" + oneTea + "'; done")
 	awaitDuplicates(t, w, 10)
-	page.Await("psql")
+	shop.AwaitNumber(teaInStock, 40)
 	page.Run("yekbar consumers confirm")
 	if status := page.Must("yekbar status"); strings.Contains(status, "MISSING") {
 		t.Errorf("after the confirmation, the status is\n%s", status)

@@ -40,10 +40,7 @@ func TestOutbox(t *testing.T) {
 	config := jetstream.StreamConfig{Name: "STOCK", Subjects: []string{"stock.taken"}}
 	stream := must.Get(manageNATS(t, shop).CreateStream(ctx, config))
 	page.Run("yekbar outbox retry")
-	page.Await("yekbar outbox stats")
-	if n := must.Get(stream.Info(ctx)).State.Msgs; n != 2 {
-		t.Errorf("the stream has %d messages, want 2", n)
-	}
+	await.True(t, time.Minute, "the stream has both messages", func() bool { return must.Get(stream.Info(ctx)).State.Msgs == 2 })
 
 	add("taken-3", "stok.taken")
 	await.True(t, time.Minute, "the misspelt message is dead", func() bool {

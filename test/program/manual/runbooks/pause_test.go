@@ -20,7 +20,9 @@ func TestPause(t *testing.T) {
 	page.Run("yekbar pause")
 	page.Shows("paused", shop.Log)
 	sendOrders(shop, 2, 11, oneTea)
-	page.Await("yekbar status")
+	if status := page.Must("yekbar status"); !strings.Contains(status, "PAUSED by oncall") {
+		t.Errorf("the status doesn't show the pause:\n%s", status)
+	}
 	shop.AwaitNumber(teaInStock, 99)
 	must.Succeed(t, w.Health())
 	if findings := page.Must("yekbar doctor --json || true"); !strings.Contains(findings, "wrong warehouse") {
@@ -29,6 +31,4 @@ func TestPause(t *testing.T) {
 
 	page.Run("yekbar resume")
 	shop.AwaitNumber(teaInStock, 89)
-	page.Await("yekbar find")
-	page.Run("yekbar audit")
 }

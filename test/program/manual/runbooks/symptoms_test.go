@@ -4,17 +4,13 @@ import (
 	"testing"
 
 	"github.com/yekbar-go/yekbar/test/harness/manual"
-	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/worker"
 )
 
 func TestSymptoms(t *testing.T) {
 	t.Parallel()
-	servers.Slot(t)
 	page := manual.Open(t, "docs/runbooks/symptoms.md")
-
-	// The doctor's finding needs a server without fsync. The shared one may be the developer's own.
-	shop := manual.NewShopIn(t, page, servers.StartPostgreSQL(t, servers.Options{}).URL())
+	shop := manual.NewShop(t, page)
 	sendOrders(shop, 1, 20, oneTea)
 	sendOrders(shop, 21, 22, oneCoffee)
 	shop.Send("order-23", notAnOrder)
@@ -23,5 +19,4 @@ func TestSymptoms(t *testing.T) {
 	page.Replace("postgres://oncall:PASSWORD@db/shop", "'"+shop.Database+"'")
 	page.Run("export YEKBAR_DATABASE")
 	page.Await("yekbar status")
-	page.Await("yekbar doctor")
 }

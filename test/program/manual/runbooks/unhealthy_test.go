@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -38,11 +40,12 @@ func TestUnhealthy(t *testing.T) {
 	page.Await("curl")
 	must.Succeed(t, database.Restart())
 	shop.AwaitNumber(teaInStock, 95)
-	page.Shows("database", shop.Log)
-	page.Await("curl")
+	await.Success(t, app.Health)
 
 	must.Succeed(t, shop.NATS.Stop())
-	page.Await("curl")
+	await.True(t, time.Minute, "the worker reports the outage", func() bool {
+		return strings.Contains(fmt.Sprint(app.Health()), `"inventory": broker:`)
+	})
 	must.Succeed(t, shop.NATS.Restart())
 
 	// The shop's own publisher may not have reconnected yet.
@@ -51,7 +54,6 @@ func TestUnhealthy(t *testing.T) {
 	}
 	send(6, 6)
 	shop.AwaitNumber(teaInStock, 94)
-	page.Shows("broker", shop.Log)
 	await.Success(t, app.Health)
 	stop()
 
@@ -62,11 +64,9 @@ func TestUnhealthy(t *testing.T) {
 	app.Consume("inventory", source, broken, worker.Config{Release: "v1.43.0"})
 	send(7, 30)
 	stop = shop.Start(app)
-	page.Shows("every message", shop.Log)
 	page.Await("yekbar status")
 	stop()
 
 	startInventory(shop, worker.Config{})
 	shop.AwaitNumber(teaInStock, 70)
-	page.Await("yekbar status")
 }

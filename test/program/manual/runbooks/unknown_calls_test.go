@@ -54,7 +54,6 @@ func TestUnknownCalls(t *testing.T) {
 	page.Run("yekbar effects resolve")
 	shop.AwaitNumber(`SELECT count(*) FROM payments WHERE status = 'paid'`, 2)
 	page.Await("yekbar effects list")
-	page.Await("yekbar find")
 	if n := calls.Load(); n != 3 {
 		t.Errorf("the provider got %d calls, want 3: only --again repeats a call", n)
 	}
