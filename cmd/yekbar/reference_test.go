@@ -18,9 +18,6 @@ import (
 
 const referencePage = "../../docs/reference/commands.md"
 
-// sharedFlags are explained in the reference. The other flags are explained only by --help.
-var sharedFlags = []string{"database", "schema", "prefix", "lock-wait", "json", "by", "reason"}
-
 // The table of jobs is written by hand. It names exactly the commands that exist.
 func TestTheReferenceHasEachCommand(t *testing.T) {
 	t.Parallel()
@@ -44,24 +41,10 @@ func TestTheReferenceHasEachCommand(t *testing.T) {
 	}
 }
 
-func TestTheReferenceHasTheSharedFlagsAndVariables(t *testing.T) {
+func TestTheReferenceHasEachVariable(t *testing.T) {
 	t.Parallel()
 	commands := must.Get(new(program).parser()).Model.Leaves(true)
-	generated.Check(t, referencePage, sharedFlagsSection(commands)+variablesSection(commands))
-}
-
-// sharedFlagsSection takes its texts from the command pause, which has all shared flags.
-func sharedFlagsSection(commands []*kong.Node) string {
-	pause := commands[slices.IndexFunc(commands, func(c *kong.Node) bool { return c.Name == "pause" })]
-
-	var section strings.Builder
-	section.WriteString("\n## Flags that most commands have\n\n| flag | meaning |\n|---|---|\n")
-	for _, flag := range pause.Flags {
-		if slices.Contains(sharedFlags, flag.Name) {
-			fmt.Fprintf(&section, "| `%s` | %s |\n", flag, kong.DefaultHelpValueFormatter(flag.Value))
-		}
-	}
-	return section.String()
+	generated.Check(t, referencePage, variablesSection(commands))
 }
 
 // variablesSection lists the environment variables, each with its flag and the commands that read it.

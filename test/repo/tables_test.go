@@ -27,7 +27,7 @@ var rowOf = map[string]string{
 	"message_links":      "the cause of an outbox message or an effect, if the store has `Links`",
 	"entity_versions":    "the highest version of an entity",
 	"effect_rates":       "the state of an effect's rate limit",
-	"installation":       "a random ID of these tables, from which outbox messages derive their IDs; on PostgreSQL also where this row was written",
+	"installation":       "a random ID of these tables, from which outbox messages derive their IDs",
 	"queue_messages":     "a message of [the queue table](../brokers/queue-table.md)",
 	"schema_version":     "the version of these tables",
 	"outbox_locks":       "a lock for ordering keys, only on MariaDB and MySQL",
@@ -35,15 +35,15 @@ var rowOf = map[string]string{
 
 func TestTheReferenceHasEachTable(t *testing.T) {
 	t.Chdir(top)
-	page := "\n| table | one row is | columns |\n|---|---|---|\n"
+	page := "\n| table | one row is | columns with personal data |\n|---|---|---|\n"
 	for _, table := range tables.All() {
 		if rowOf[table.Name] == "" {
 			t.Errorf("say in rowOf what a row of %s is", table.Name)
 		}
 
-		columns := strings.Fields(table.Other)
+		var columns []string
 		for _, column := range table.Content {
-			columns = append(columns, "**"+column.Name+"**")
+			columns = append(columns, column.Name)
 		}
 		page += fmt.Sprintf("| `%s` | %s | %s |\n", table.Name, rowOf[table.Name], strings.Join(columns, ", "))
 	}
