@@ -11,7 +11,7 @@ import (
 )
 
 // takeStock keeps the old consumer's inbox, which needs a unique key on the ID. A custom
-// Config.ID doesn't change m.ID, so also call that function here. docs/reference/databases.md shows this code.
+// Config.ID doesn't change m.ID, so also call that function here. docs/develop/moving.md links to this code.
 func takeStock(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {
 	if applied, err := oldConsumerHas(ctx, tx, m.ID); err != nil || applied {
 		return err
@@ -24,6 +24,8 @@ func takeStock(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {
 //
 // The inbox knows neither sources nor scopes, so two new messages can have the same ID in it. The
 // table inbox_new has the IDs that this handler has added. Create and prune it like the inbox.
+//
+// The SQL is that of SQLite. On PostgreSQL, write $1 for the question mark.
 func oldConsumerHas(ctx context.Context, tx *sql.Tx, id string) (has bool, err error) {
 	result, err := tx.ExecContext(ctx, `INSERT INTO inbox (message_id) VALUES (?) ON CONFLICT DO NOTHING`, id)
 	if err != nil {

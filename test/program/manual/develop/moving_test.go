@@ -20,6 +20,7 @@ import (
 	"github.com/yekbar-go/yekbar/worker"
 )
 
+// handleOld is the old service, which records handled IDs in its inbox.
 func handleOld(ctx context.Context, pool *pgxpool.Pool, id string, o Order) error {
 	return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
 		tag, err := tx.Exec(ctx, `INSERT INTO inbox (message_id) VALUES ($1) ON CONFLICT DO NOTHING`, id)
@@ -78,7 +79,7 @@ func TestMoving(t *testing.T) {
 	shop.Send("order-5", `{"sku": "tea", "units": "two"}`)
 	shop.AwaitNumber("SELECT count(*) FROM yekbar.processed_messages WHERE state = 'dead'", 1)
 	stop()
-	page.Run("psql")
+	shop.AwaitNumber(unitsLeft, 92)
 
 	// After going back, the old service skips an applied order and a discarded one.
 	page.Must("yekbar dead discard inventory order-5 --reason test")
