@@ -19,11 +19,22 @@ func TestVerify(t *testing.T) {
 	page.Must("cp -R '" + servers.Repository(t) + "/examples/verify/.' .")
 
 	page.Run("cat messages.json")
-	page.Run("cat node/wrong.js")
 	page.Run("npm install")
 	page.Run("export")
 	page.Run("yekbar verify")
-	page.Run("yekbar verify")
+
+	// The page says that the right worker passes every check.
+	page.Must("yekbar verify --setup schema.sql --messages messages.json --state 'SELECT sku, units FROM stock' -- node node/right.js")
+}
+
+func TestVerifyFrameworks(t *testing.T) {
+	servers.Long(t)
+	t.Parallel()
+	servers.Slot(t)
+	page := manual.Open(t, "examples/verify/frameworks/README.md")
+	page.Setenv("YEKBAR_VERIFY_DATABASE", servers.PostgreSQL(t))
+	page.Setenv("YEKBAR_VERIFY_BROKER", "")
+	page.Must("cp -R '" + servers.Repository(t) + "/examples/verify/.' .")
 
 	// The workers have fixed names, so they need brokers of their own.
 	page.Setenv("YEKBAR_TEST_KAFKA", servers.StartKafka(t, servers.Options{}).URL())
