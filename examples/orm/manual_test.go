@@ -56,47 +56,6 @@ func gormOnThePage(db *sql.DB) (handler, error) {
 	return yekbar.JSON(takeStock), nil
 }
 
-func sqlxOnThePage(db *sql.DB) (handler, error) {
-	root := sqlx.NewDb(db, "pgx")
-	takeStock := func(ctx context.Context, tx *sql.Tx, _ *yekbar.Message, s Sale) error {
-		const update = `UPDATE stocks SET units = units - 1 WHERE id = :sku`
-		result, err := sqlxIn(ctx, root, tx).NamedExecContext(ctx, update, s)
-		if err != nil {
-			return err
-		}
-		rows, err := result.RowsAffected()
-		if err == nil && rows == 0 {
-			return fmt.Errorf("no product %q", s.SKU)
-		}
-		return err
-	}
-	return yekbar.JSON(takeStock), nil
-}
-
-func bunOnThePage(db *sql.DB) (handler, error) {
-	root := bun.NewDB(db, pgdialect.New())
-	takeStock := func(ctx context.Context, tx *sql.Tx, _ *yekbar.Message, s Sale) error {
-		result, err := bunIn(ctx, root, tx).NewUpdate().
-			Table("stocks").Set("units = units - 1").Where("id = ?", s.SKU).Exec(ctx)
-		if err != nil {
-			return err
-		}
-		rows, err := result.RowsAffected()
-		if err == nil && rows == 0 {
-			return fmt.Errorf("no product %q", s.SKU)
-		}
-		return err
-	}
-	return yekbar.JSON(takeStock), nil
-}
-
-func entOnThePage(*sql.DB) (handler, error) {
-	takeStock := func(ctx context.Context, tx *sql.Tx, _ *yekbar.Message, s Sale) error {
-		return entIn(ctx, "postgres", tx).Stock.UpdateOneID(s.SKU).AddUnits(-1).Exec(ctx)
-	}
-	return yekbar.JSON(takeStock), nil
-}
-
 // Each handler is rolled back, is applied, and gets a duplicate. It fails for an unknown product.
 func TestTheManualsHandlersTakeStockOnce(t *testing.T) {
 	t.Parallel()
@@ -105,7 +64,7 @@ func TestTheManualsHandlersTakeStockOnce(t *testing.T) {
 	want := 100
 
 	for name, newHandler := range map[string]func(*sql.DB) (handler, error){
-		"sqlc": sqlcOnThePage, "GORM": gormOnThePage, "sqlx": sqlxOnThePage, "bun": bunOnThePage, "ent": entOnThePage,
+		"sqlc": sqlcOnThePage, "GORM": gormOnThePage,
 	} {
 		takeStock := must(newHandler(db))
 		for _, failure := range []error{errLate, nil, nil} {

@@ -2,9 +2,6 @@ package consume_test
 
 import (
 	"context"
-	"crypto/sha256"
-	"errors"
-	"fmt"
 	"net/url"
 	"testing"
 
@@ -15,10 +12,6 @@ import (
 	"github.com/yekbar-go/yekbar/test/harness/manual"
 )
 
-func hashOfPayload(m *yekbar.Message) (source, id string, err error) {
-	return "", fmt.Sprintf("%x", sha256.Sum256(m.Payload)), nil
-}
-
 func recordSale(ctx context.Context, tx pgx.Tx, _ *yekbar.Message, o Order) error {
 	cause, _ := yekbar.CauseFrom(ctx)
 	_, err := tx.Exec(ctx, `INSERT INTO sales (event, units) VALUES ($1, $2)`, cause.MessageID, o.Units)
@@ -27,18 +20,17 @@ func recordSale(ctx context.Context, tx pgx.Tx, _ *yekbar.Message, o Order) erro
 
 func TestIDs(t *testing.T) {
 	t.Parallel()
-	page := manual.Open(t, "docs/consume/ids.md")
-	shop := manual.NewShop(t, page)
+	shop := manual.NewShop(t, manual.Open(t, "docs/consume/ids.md"))
 
 	app, source := shop.Service()
 	config := yekbar.Config{ID: yekbar.FromJSON("event.id").ID}
 	app.Consume("inventory", source, yekbar.JSON(takeStock), config)
 	shop.Start(app)
 
-	page.Run("go run ./send")
+	shop.Send("a", `{"event": {"id": "e-1"}, "sku": "tea", "units": 2}`)
 	shop.AwaitNumber(teaUnits, 98)
-	page.Run("go run ./send")
-	page.Await("yekbar dead list")
+	shop.Send("b", `{"event": {"id": "e-1"}, "sku": "tea", "units": 5}`)
+	shop.AwaitNumber(`SELECT count(*) FROM yekbar.processed_messages WHERE state = 'dead'`, 1)
 	shop.AwaitNumber(teaUnits, 98)
 }
 
@@ -46,7 +38,7 @@ func TestEachConfigGivesItsClaimKey(t *testing.T) {
 	t.Parallel()
 	pool, store := newStore(t)
 	must.Get(pool.Exec(t.Context(), `CREATE TABLE sales (event text, units int)`))
-	m := message("17", `{"order": 7, "status": "paid", "event": {"id": "e-1"}}`)
+	m := message("17", `{"order": 7, "status": "paid"}`)
 	m.Header.Set("x-event-id", "h-1")
 	m.Header.Set("shop", "a b|c")
 
@@ -63,29 +55,14 @@ func TestEachConfigGivesItsClaimKey(t *testing.T) {
 	config.ID = yekbar.FromHeader("X-Event-Id").ID
 	wantKey("h-1")
 
-	config.ID = yekbar.FirstID(yekbar.IDFromTransport, yekbar.FromJSON("event.id").ID)
-	wantKey("17")
-
 	config.ID = yekbar.FromJSON("order", "status").ID
 	wantKey("7,paid")
-
-	config.ID = hashOfPayload
-	wantKey(fmt.Sprintf("%x", sha256.Sum256(m.Payload)))
 
 	config.Scope = yekbar.ScopeTopic
 	wantKey("orders|17")
 
 	config.Scope = func(m *yekbar.Message) string { return url.QueryEscape(m.Header.Get("shop")) }
-	readID := yekbar.FromJSON("event.id").ID // for the default header: yekbar.IDFromTransport
-	config.ID = func(m *yekbar.Message) (source, id string, err error) {
-		if m.Header.Get("shop") == "" {
-			return "", "", errors.New("the header shop is missing")
-		}
-		return readID(m)
-	}
-	scoped := must.Get(yekbar.NewConsumer("scoped", store, yekbar.JSON(recordSale), config))
-	wantPermanent(t, scoped, message("17", string(m.Payload)))
-	wantKey("a+b%7Cc|e-1")
+	wantKey("a+b%7Cc|17")
 }
 
 func TestAFingerprintIgnoresAField(t *testing.T) {

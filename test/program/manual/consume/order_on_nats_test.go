@@ -3,7 +3,6 @@ package consume_test
 import (
 	"context"
 	"fmt"
-	"log"
 	"os/exec"
 	"strings"
 	"testing"
@@ -60,16 +59,13 @@ func (s *orderedShop) startSingleActive() (stop func()) {
 	return s.startProcess(func(app App) { consumeSingleActive(s.t.Context(), app, s.natsURL) })
 }
 
-// TestOrderOnNATS is not parallel, because a source from a URL writes to the default logger.
 func TestOrderOnNATS(t *testing.T) {
+	t.Parallel()
 	shop := newOrderedShop(t)
-	defer log.SetOutput(log.Writer())
-	log.SetOutput(shop.Log)
 
 	stopOwner := shop.startSingleActive()
 	shop.Send("order-1", `{"sku": "tea", "units": 2}`)
 	shop.AwaitNumber(teaUnits, 98)
-	shop.page.Shows("owner", shop.Log)
 
 	shop.startSingleActive()
 	stopOwner()

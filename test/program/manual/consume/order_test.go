@@ -1,13 +1,14 @@
 package consume_test
 
 import (
-	"bytes"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/natsbroker"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/service"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
 	"github.com/yekbar-go/yekbar/worker"
@@ -19,8 +20,7 @@ func consumeByKey(app App, source broker.Source) {
 
 func TestOrder(t *testing.T) {
 	t.Parallel()
-	page := manual.Open(t, "docs/consume/order.md")
-	shop := manual.NewShop(t, page)
+	shop := manual.NewShop(t, manual.Open(t, "docs/consume/order.md"))
 
 	app := service.New(shop.Store, service.Config{Logger: shop.Log.Logger()})
 	source := service.OpenSource(t.Context(), app, natsbroker.OpenSource, shop.SourceURL()+"&max_ack_pending=1")
@@ -31,9 +31,9 @@ func TestOrder(t *testing.T) {
 	})
 	stop := shop.Start(app)
 
-	page.Run("go run ./send")
-	page.Run("go run ./send")
-	page.Await("yekbar parked list")
+	shop.Send("order-2", `{"sku": "tea", "units": "two"}`)
+	shop.Send("order-3", twoTeas)
+	shop.AwaitNumber(countClaims("order-3", "parked"), 1)
 
 	// Only the dead letter's ordering key waits.
 	shop.Exec(`INSERT INTO stock VALUES ('coffee', 50)`)
@@ -41,12 +41,14 @@ func TestOrder(t *testing.T) {
 	shop.AwaitNumber(coffeeUnits, 48)
 	shop.AwaitNumber(teaUnits, 100)
 
-	page.Run("yekbar dead discard")
+	must.Succeed(t, shop.Store.Discard(t.Context(), "inventory", "order-2", yekbar.Actor{Name: "ada", Reason: "test order"}))
 	shop.AwaitNumber(teaUnits, 98)
 	stop()
 
 	// Without SingleProcess, the worker refuses NATS.
 	app, source = shop.Service()
 	consumeByKey(app, source)
-	page.Shows("Order is ByKey", bytes.NewBufferString(fmt.Sprint(app.Run(t.Context()))))
+	if err := app.Run(t.Context()); !strings.Contains(fmt.Sprint(err), "set Config.SingleProcess") {
+		t.Errorf("got %v, want a refusal of the broker", err)
+	}
 }

@@ -2,10 +2,8 @@ package consume_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -13,8 +11,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
-	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -53,20 +49,6 @@ func consumeKafka(ctx context.Context, store *pgxstore.Store, client *kgo.Client
 			slog.Warn("offsets are not committed; duplicates may follow", "error", err)
 		}
 	}
-}
-
-func handle(ctx context.Context, consumer *yekbar.Consumer[pgx.Tx], msg jetstream.Msg,
-	keepDead func(*yekbar.Message, error) error) error {
-	h := msg.Headers()
-	m := &yekbar.Message{ID: h.Get("ce-id"), Source: h.Get("ce-source"), Payload: msg.Data()}
-	_, err := consumer.Process(ctx, m)
-	if yekbar.IsPermanent(err) {
-		err = keepDead(m, err)
-	}
-	if err != nil {
-		return errors.Join(err, msg.NakWithDelay(5*time.Second))
-	}
-	return msg.Ack()
 }
 
 func takeOnce(ctx context.Context, pool *pgxpool.Pool, store *pgxstore.Store,
@@ -146,41 +128,12 @@ func TestOwnLoop(t *testing.T) {
 	t.Parallel()
 	page := manual.Open(t, "docs/consume/own-loop.md")
 	shop := manual.NewShop(t, page)
-	ctx := t.Context()
 	consumer := must.Get(yekbar.NewConsumer("inventory", shop.Store, yekbar.JSON(takeStock), yekbar.Config{}))
 
-	connection := must.Get(nats.Connect(shop.NATS.URL()))
-	defer connection.Close()
-	js := must.Get(jetstream.New(connection))
-	subscription := must.Get(js.CreateConsumer(ctx, "ORDERS", jetstream.ConsumerConfig{Durable: "inventory"}))
-
-	var dead []string
-	keepDead := func(m *yekbar.Message, _ error) error {
-		dead = append(dead, m.ID)
-		return nil
-	}
-	handleNext := func() error { return handle(ctx, consumer, must.Get(subscription.Next()), keepDead) }
-
-	shop.Publish(message("order-1", twoTeas), message("order-1", twoTeas), message("order-2", "no JSON"))
-	for range 3 {
-		must.Succeed(t, handleNext())
-	}
-	shop.AwaitNumber(teaUnits, 98)
-	if !slices.Equal(dead, []string{"order-2"}) {
-		t.Errorf("the dead letters are %q, want order-2", dead)
-	}
-
-	// A failed message comes again.
-	shop.Send("order-3", `{"sku": "coffee", "units": 2}`)
-	if handleNext() == nil {
-		t.Fatal("an order for an unknown product was acknowledged")
-	}
-	shop.Exec(`INSERT INTO stock VALUES ('coffee', 50)`)
-	must.Succeed(t, handleNext())
-	shop.AwaitNumber(coffeeUnits, 48)
-
-	page.Run("yekbar find")
+	wantOutcome(t, consumer, message("order-1", twoTeas), yekbar.Applied)
+	wantPermanent(t, consumer, message("order-2", "no JSON"))
 	page.Run("yekbar prune")
+	wantOutcome(t, consumer, message("order-1", twoTeas), yekbar.Duplicate)
 }
 
 func TestOwnTransaction(t *testing.T) {

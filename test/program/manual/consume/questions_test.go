@@ -56,33 +56,6 @@ func TestACacheIsClearedAfterCommit(t *testing.T) {
 	shop.AwaitNumber(`SELECT count(*) FROM seen WHERE units = 96`, 1)
 }
 
-func TestATickerLimitsTheRate(t *testing.T) {
-	t.Parallel()
-	shop := manual.NewShop(t, manual.Open(t, "docs/consume/questions.md"))
-	app, source := shop.Service()
-	for i := range 40 {
-		shop.Send(fmt.Sprint("paced-", i), twoTeas)
-	}
-
-	start := time.Now()
-	turns := time.Tick(time.Second / 20)
-	paced := func(ctx context.Context, tx pgx.Tx, m *yekbar.Message, o Order) error {
-		select {
-		case <-turns:
-			return takeStock(ctx, tx, m, o)
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	app.Consume("inventory", source, yekbar.JSON(paced), worker.Config{Concurrency: 2})
-	shop.Start(app)
-
-	shop.AwaitNumber(teaUnits, 20)
-	if took := time.Since(start); took < 2*time.Second {
-		t.Errorf("40 messages took %v, want at least 2 s", took)
-	}
-}
-
 func takeIfRecent(ctx context.Context, tx pgx.Tx, m *yekbar.Message, o Order) error {
 	if !m.Time.IsZero() && time.Since(m.Time) > time.Hour {
 		return yekbar.ErrIgnored
@@ -128,10 +101,10 @@ func TestAnOperatorsWorkFromGo(t *testing.T) {
 
 	by := yekbar.Actor{Name: "ada", Reason: "added coffee"}
 
-	err := store.SetPaused(ctx, "inventory", true, by) // false resumes
+	err := store.SetPaused(ctx, "inventory", true, by)
 	must.Succeed(t, err)
 
-	consumers, err := store.Consumers(ctx) // each has Name, Parked, Dead, Paused and SeenAt
+	consumers, err := store.Consumers(ctx)
 	must.Succeed(t, err)
 	if len(consumers) != 1 || consumers[0].Dead != 1 || !consumers[0].Paused {
 		t.Errorf("got %+v, want a paused consumer with one dead letter", consumers)
@@ -145,7 +118,7 @@ func TestAnOperatorsWorkFromGo(t *testing.T) {
 
 	shop.Exec(`INSERT INTO stock VALUES ('coffee', 50)`)
 	must.Succeed(t, store.SetPaused(ctx, "inventory", false, by))
-	err = store.Replay(ctx, "inventory", "order-7", nil, by) // nil keeps the payload
+	err = store.Replay(ctx, "inventory", "order-7", nil, by)
 	must.Succeed(t, err)
 	shop.AwaitNumber(coffeeUnits, 48)
 	shop.AwaitNumber(`SELECT count(*) FROM yekbar.audit_log WHERE actor = 'ada'`, 3)

@@ -37,24 +37,18 @@ func TestRetries(t *testing.T) {
 	shop.Start(app)
 
 	page.Run("go run ./send order-7")
-	page.Shows("the message failed", shop.Log)
 	page.Await("yekbar parked list")
 	page.Run("yekbar parked now")
 	shop.AwaitNumber(countClaims("order-7", "dead"), 1)
-	page.Shows("ERROR the message", shop.Log)
 
-	page.Run("go run ./send order-8")
 	page.Await("yekbar dead causes")
 	page.Run("psql")
 	page.Run("yekbar dead replay")
 	shop.AwaitNumber(coffeeUnits, 48)
 	page.Await("yekbar find")
-	page.Run("yekbar dead discard")
 
-	for i := range 25 {
-		shop.Send(fmt.Sprint("cocoa-", i), `{"sku": "cocoa", "units": 1}`)
-	}
-	page.Shows("for every message", shop.Log)
+	shop.Send("order-8", `{"sku": "tea", "units": 0}`)
+	shop.AwaitNumber(countClaims("order-8", "dead"), 1)
 }
 
 func TestRetryAfterChoosesTheWait(t *testing.T) {

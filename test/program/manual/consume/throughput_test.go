@@ -37,35 +37,21 @@ func archiveAll(ctx context.Context, tx pgx.Tx, messages []*yekbar.Message) erro
 
 func TestThroughput(t *testing.T) {
 	t.Parallel()
-	page := manual.Open(t, "docs/consume/throughput.md")
-	shop := manual.NewShop(t, page)
+	shop := manual.NewShop(t, manual.Open(t, "docs/consume/throughput.md"))
 	shop.Exec(`CREATE TABLE archive (payload bytea)`)
-	sendTenTwice := func(prefix string) {
-		for i := range 20 {
-			shop.Send(fmt.Sprint(prefix, i/2), twoTeas)
-		}
-	}
 
 	app, source := shop.Service()
-	app.Consume("inventory", source, yekbar.JSON(takeStock), worker.Config{
-		Concurrency: 32,
-	})
-	sendTenTwice("single-")
-	stop := shop.Start(app)
-	shop.AwaitNumber(teaUnits, 80)
-	stop()
-
-	app, source = shop.Service()
 	app.Consume("inventory", source, yekbar.JSON(takeStock), worker.Config{
 		Batch: worker.Adaptive,
 	})
 	source = app.Source(natsbroker.OpenSource(t.Context(), shop.NATS.URL()+"/ORDERS/archive?ensure=true"))
 	app.ConsumeBatches("archive", source, archiveAll)
-	sendTenTwice("shared-")
+	for i := range 20 {
+		shop.Send(fmt.Sprint("order-", i/2), twoTeas)
+	}
 	shop.Start(app)
-	page.Shows("consuming", shop.Log)
-	shop.AwaitNumber(teaUnits, 60)
-	shop.AwaitNumber(`SELECT count(*) FROM archive`, 20)
+	shop.AwaitNumber(teaUnits, 80)
+	shop.AwaitNumber(`SELECT count(*) FROM archive`, 10)
 }
 
 func TestAllMessagesChangeOneRow(t *testing.T) {

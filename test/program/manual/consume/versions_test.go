@@ -2,12 +2,15 @@ package consume_test
 
 import (
 	"context"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/manual"
 )
 
@@ -63,10 +66,12 @@ func TestVersions(t *testing.T) {
 	app.Consume("inventory", source, yekbar.JSON(saveCount), config)
 	shop.Start(app)
 
-	page.Run("go run ./send count-8")
+	shop.Send("count-8", `{"sku": "tea", "units": 80, "version": 8}`)
 	shop.AwaitNumber(teaUnits, 80)
-	page.Run("go run ./send count-7")
-	page.Shows("outdated", shop.Log)
+	shop.Send("count-7", `{"sku": "tea", "units": 70, "version": 7}`)
+	await.True(t, time.Minute, "the older count is outdated", func() bool {
+		return strings.Contains(shop.Log.String(), "because the message is outdated")
+	})
 	shop.AwaitNumber(teaUnits, 80)
 
 	shop.Send("test-1", `{"sku": "tea", "units": 0, "version": 999999}`)
