@@ -83,8 +83,6 @@ func (r *reader) enter(block, want string) {
 				continue
 			case line == "go mod tidy":
 				r.shell(pinDriver)
-			case strings.Contains(want, "FAIL"):
-				line = "! " + line
 			}
 			got += r.shell(line) + "\n"
 		}
