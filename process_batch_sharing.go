@@ -31,7 +31,8 @@ import "errors"
 //
 // A batch always shares its locks, its transaction's ID, PostgreSQL's now(), and the
 // snapshot of REPEATABLE READ and SERIALIZABLE. So a message gets an earlier message's
-// advisory lock at once.
+// advisory lock at once. A table that is system-versioned by transaction gets one version
+// for the whole batch.
 type SharingError struct {
 	What string // the statement's first words, or the table, constraint or function
 }

@@ -18,7 +18,12 @@
 //
 // A wrapper of a Source, a Delivery or a Publisher needs the method Unwrap() any, which returns
 // what it wraps. Otherwise it hides the optional interfaces, and with them the check for a
-// restored database, for example. Workers and relays warn of such a source or publisher.
+// restored database, for example. A worker refuses such a source, and a relay warns of such a
+// publisher. A wrapper of a Delivery is not checked. To hide the interfaces on purpose, return nil.
+//
+// A wrapper that changes the IDs of messages, or drops messages, also needs the methods of
+// [Positioner], which must do the same to acknowledged messages. Otherwise a starting worker can't
+// tell a restore from these changes, and starts. yekbar.Config.ID and Config.Ignore are simpler.
 //
 // You can write an adapter for another broker: the package brokertest tests every
 // rule that is written here. The guide is docs/inside/adding-a-broker.md.

@@ -88,6 +88,7 @@ var refusals = Statuses{
 // HTTP date; any other value is ignored. With 429, 503 or a status that is Unreachable, the
 // pause concerns all calls ([RetryAllAfter]), unless Prepare has changed the host.
 // With Config.Rate, a 429 without it pauses all calls too: for 1 s at first, and up to 30 s.
+// A Retry-After of more than 24 hours counts as 24 hours.
 //
 // While Validate fails, the destination is Unreachable, so the effects wait for the repair.
 func (h HTTP) Do(ctx context.Context, c *Call) ([]byte, error) {

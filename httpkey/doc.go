@@ -22,7 +22,10 @@
 // roll it back, and the key can be used again.
 //
 // A key belongs to one caller, one HTTP method and one route. It stays known if a deploy
-// widens the route's pattern. [Handler.ServeHTTP] lists the answers that the Handler gives by itself.
+// widens the route's pattern. A narrower pattern starts without keys: a wider one may rightly
+// stay beside it, so the Handler can't tell that it was replaced.
+//
+// [Handler.ServeHTTP] lists the answers that the Handler gives by itself.
 //
 // The service also deletes old keys. Without the package service, make the Handler with [New],
 // and call [Handler.Run] to delete them.

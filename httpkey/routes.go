@@ -19,6 +19,9 @@ import (
 // A key belongs to the pattern of its route, and a deploy may widen that pattern. To find the keys
 // of the former pattern, the database remembers which patterns a handler's name has lately served.
 // This file keeps that list, and widened.go uses it.
+//
+// A process reads the list only once a minute. So a pattern that had no request for a whole
+// retention is protected only from a minute after its next one.
 
 const (
 	// readRoutesEvery is how long a process relies on its copy of the list.

@@ -65,6 +65,11 @@
 // meets outages while others of its topic get through. If it keeps failing
 // then, its attempts count.
 //
+// Two outages look like bad messages, and so cost attempts. One is that of a part
+// of a topic, such as a partition of Kafka, while the other parts take messages.
+// The other is a server that hangs up on every message, while only one message
+// can be sent.
+//
 // An error that the publisher marks with yekbar.Permanent makes the message dead
 // at once. A pause that it asks for by yekbar.RetryAfter is kept.
 //

@@ -19,7 +19,8 @@ import (
 //     longestAside, because only a message of its own can show that its outage is over.
 //
 // It stands aside again only if a waiting row has left. So while all relays are cut off, each one
-// tries the others once, and then keeps its share.
+// tries the others once, and then keeps its share. If one relay alone then gets its connection back,
+// and none of the waiting rows is in its share, those rows wait for their own relay.
 
 const (
 	// cutOffAfter is also the time that the other relays get to publish a waiting row.

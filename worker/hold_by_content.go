@@ -18,7 +18,8 @@ import (
 // Two messages may have the same content. So the ID also has a serial, which the worker counts up
 // with each first delivery of that content. Replicas that each get all messages count alike, and
 // so make one dead letter of each. A redelivery doesn't show which of the equal messages it
-// repeats, and is taken for the first.
+// repeats, and is taken for the first. So is a message of MQTT without a group, if the process has
+// restarted since the first one, or has counted 5,000 other contents.
 
 // firstSerial is the serial of the first message with its content, and of every redelivery.
 const firstSerial = "1"

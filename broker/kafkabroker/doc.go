@@ -50,6 +50,12 @@
 // consumer groups of a process together fetch about 64 MiB ahead, counted after
 // decompression. Each source also needs the memory for one whole batch of a producer. A
 // batch above 32 MiB ends the source, unless Options has a larger kgo.MaxDecompressBatchBytes.
+// As it is sent, a batch must be below 100 MiB.
+//
+// The rest of a batch that doesn't fit is fetched again. With backlogs in 100 partitions and
+// batches of 1 MB, the broker sends each batch about four times. Smaller batches or more
+// processes avoid that. A partition that has room again can wait 250 ms for a running fetch,
+// which limits a process to roughly 200 MB of messages a second.
 //
 // # Rebalances
 //
@@ -100,7 +106,8 @@
 // Coordinates are those of a consumer group. A share group can't go back: after a restore
 // of the database nothing is noticed (ShareSource is no Positioner). ShareConfig.Start says
 // where the group starts in a partition. kafka-share-groups.sh --reset-offsets changes its
-// offsets while it has no members.
+// offsets while it has no members. If retention deletes unread messages of a share group, a
+// worker notices the loss only at its start.
 //
 // # Lost messages
 //
@@ -118,7 +125,10 @@
 //
 // A topic's copy in another cluster also has another ID. If MirrorMaker has copied the group's
 // offset, the source goes on there; see [Source.UseClaims]. If it can't tell a copy from a new
-// topic, Receive returns an error that says how to set the offset.
+// topic, Receive returns an error that says how to set the offset. Without copied offsets, a
+// consumer that has taken over from another program searches only 100 messages of each
+// partition for a claim. If it finds none, or has never taken over, it reads the partition as a
+// new one. A message without an ID that comes again in the copy becomes a second dead letter.
 //
 // If the broker has forgotten a group's offsets (offsets.retention.minutes), a worker goes
 // on from the positions in its database; see [Source.Resume]. Without them, the group looks

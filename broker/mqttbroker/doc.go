@@ -57,6 +57,10 @@
 //   - Let publishers use QoS 1: a message with QoS 0 is delivered once or not at
 //     all.
 //
+// The worker parks a backlog in the database, so that the server drops nothing
+// behind a slow handler. That fails if a message is too large for the database, and on
+// SQLite, where a running handler keeps the worker from storing anything.
+//
 // Mosquitto saves its state when it stops, and every autosave_interval, 30 minutes
 // by default. If it is killed, it loses everything that it has confirmed since.
 //

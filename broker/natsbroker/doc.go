@@ -52,7 +52,9 @@
 //
 // A power cut can cost a stream its last messages. A source reports that too. If the consumer would
 // skip the new messages that get their sequences, Receive creates it again with an earlier start.
-// That needs the rights to delete and create consumers; without them, Receive fails.
+// That needs the rights to delete and create consumers; without them, Receive fails. If the workers
+// fail together with the server, they may know none of the lost messages. The loss is then found
+// only while the stream is still shorter than the consumer's place.
 //
 // Messages that newer values of their subject have replaced are logged too, but raise no alarm in
 // the worker. This applies to a stream with rollups or with a max_msgs_per_subject of 1. With limits
@@ -105,7 +107,8 @@
 // The subscription's position is a sequence of the stream, together with the
 // stream's creation time. If a stream was deleted and created again, all its messages
 // come after the old positions. In a mirror of the same name, or a stream that was restored
-// from a backup, the old positions still hold. Rewind creates the durable consumer again with
+// from a backup, the old positions still hold. A stream with sources numbers its messages anew,
+// and counts as a new stream. Rewind creates the durable consumer again with
 // another start. This needs a stream with limits retention. Other retentions delete
 // acknowledged messages: there, a database that was restored to an earlier moment
 // goes unnoticed.
@@ -124,6 +127,7 @@
 //
 // On a connection from [Connect], bytes that move are a sign of life. An answer that waits behind
 // large messages is not overdue. The server has its own limits: write_deadline, and AckWait.
+// Set both so that 16 MiB get through in that time.
 //
 // # Order
 //
@@ -136,6 +140,11 @@
 // Deliveries then have no lease of their own and no count. The owner renews its pin also while
 // nobody calls Receive. If the pin ends, all its deliveries are lost. Close hands the pin over at
 // once. After a crash, a standby takes over when the consumer's PinnedTTL and AckWait have passed.
+// An owner that can't reach its database stays the owner until you stop it.
+//
+// A new owner treats all messages that the server had delivered as redeliveries. If it ends before
+// they have all come again, the next owner takes the rest for first deliveries. Such a message may
+// get one more attempt, or crash one more process before the worker recognises it as the cause.
 //
 // This needs nats-server 2.14, a consumer with the priority policy pinned_client and without
 // max_deliver, and the rights $JS.API.CONSUMER.RESET.STREAM.DURABLE and

@@ -51,6 +51,10 @@
 //   - consumer_timeout (30 minutes) is how long a delivery may stay unsettled, in a
 //     buffer or in a handler. Set SourceConfig.AckTimeout to the same value. The
 //     source can't read it from the server; after a timeout the log names it.
+//   - In a cluster, set net_ticktime = 20 on all nodes. A queue goes on assigning
+//     messages to the consumers of a vanished node until the other nodes have given
+//     it up, by default after 60 to 75 s. An idle source doesn't notice that its own
+//     node has lost the cluster, unless the node closes the connection.
 //   - Stop the workers before you delete a quorum queue to create it with other
 //     settings. RabbitMQ 3.10 may fail to tell their consumers, which then receive
 //     nothing until their connection is closed.

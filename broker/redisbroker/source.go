@@ -141,7 +141,8 @@ var (
 )
 
 // NewSource returns a source for a consumer group, which must exist (see EnsureGroup). It
-// needs Redis 6.2 or later.
+// needs Redis 6.2 or later. The client keeps its own timeouts, which count for a whole
+// request, however slow the link is.
 func NewSource(ctx context.Context, client redis.UniversalClient, c SourceConfig) (*Source, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err

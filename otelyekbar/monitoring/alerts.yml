@@ -1,7 +1,7 @@
 # Alert rules for Prometheus. Add this file to rule_files, and fit the limits to your service.
 #
 # critical: work stands still, or money is in doubt; wake a person. warning: it can wait for the
-# morning. docs/production/alerts.md compares these rules with the console and yekbar doctor.
+# morning. docs/production/alerts.md leads from each alert to its runbook.
 #
 # Several services may share a job, such as staging and production. So these rules drop only
 # the labels of a process, and keep all others: each service has alerts of its own.

@@ -13,6 +13,7 @@ var outboxFiles embed.FS
 
 // OutboxStatements returns the statements that let plain SQL add messages to the outbox, as
 // docs/send/from-sql.md describes. Execute them over one connection. They have no semicolon at the end.
+// The headers of such a message may be published in another order.
 //
 // They are in no migration: MariaDB and MySQL want the right CREATE ROUTINE, and on SQLite each
 // connection of each program has to parse them. PostgreSQL has none, because migrations

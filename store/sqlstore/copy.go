@@ -23,6 +23,8 @@ import (
 //	VACUUM FULL, FREEZE, CLUSTER            stays         stays               stays
 //	a standby, a template, pg_upgrade       stays         stays               stays
 //
+// A snapshot of the disk, pg_basebackup and a recovery to a point in time look like a standby.
+//
 // The other databases have no such sign. InnoDB's table IDs and times of creation differ between
 // replicas, and change in OPTIMIZE TABLE. A copy of an SQLite file looks like a file that has moved.
 

@@ -63,6 +63,13 @@
 // level of a transaction only if that one differs. So a handler must not change
 // the level of its session.
 //
+// Give the tables that handlers change the engine InnoDB. A change of a table with MyISAM, Aria or
+// MEMORY stays after a rollback, so a failed message becomes a dead letter. If the process dies
+// first, the change is made twice. yekbar doctor lists such tables.
+//
+// On MySQL 8.0.19, repairing one of Yekbar's tables with ALTER TABLE can fail with error 1067. Run
+// SET sql_mode = 'STRICT_TRANS_TABLES' first.
+//
 // # Galera
 //
 // A Galera cluster needs the guard. It switches on wsrep_sync_wait for reads. After

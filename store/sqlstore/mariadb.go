@@ -167,7 +167,8 @@ func (c *claimer) claimMariaDB(indices []int) error {
 	return nil
 }
 
-// insertMariaDB inserts claims in their order, by one statement.
+// insertMariaDB inserts claims in their order, by one statement. That is a plain INSERT, because
+// INSERT IGNORE would also hide truncation and foreign key errors.
 func (c *claimer) insertMariaDB(indices []int) error {
 	rows := make([]string, len(indices))
 	for n, i := range indices {

@@ -22,6 +22,8 @@
 // state in the audit log, where the workers read it too.
 //
 // A recovery neither waits for timers nor changes them. Package timers deals with a restore itself.
+// If a lost timer is set again only after the finish, its calls are not marked, but they keep their
+// idempotency keys.
 //
 // [PlanCancel] ends a recovery that was begun by mistake. [PlanNothingRestored] ends a worker's
 // false alarm. [PlanRewind] rewinds the broker of one consumer, and leaves the effects alone.

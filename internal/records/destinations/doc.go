@@ -10,6 +10,11 @@
 //     messages to it. If no relay takes them, the program was rolled back, and the routes go.
 //   - Everything else is refused, until a person confirms it as a move.
 //
+// So one program that runs as two services must not differ by a route alone. While the service with
+// the route is down, the other one looks like its rollback.
+//
+// A database that is restored to a time before a move needs the confirmation again.
+//
 // Records and refusals are entries of the audit log. They have addresses only as hashes, because
 // the path of a webhook may be a secret.
 package destinations

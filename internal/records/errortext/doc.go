@@ -8,5 +8,8 @@
 // stores where the message's values stand. [Pattern] also finds values by their shape, which
 // works for errors of earlier releases and for values from elsewhere.
 //
+// A lower-case word counts as a value only if it is quoted, or if the message has it in that very
+// spelling. A binary, compressed or encoded payload is not unpacked for that comparison.
+//
 // The results are for people. No decision of a worker depends on them.
 package errortext

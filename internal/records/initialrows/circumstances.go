@@ -24,6 +24,8 @@ func (i *inspection) readCircumstances() {
 // loadingSession finds pg_restore, and psql in the middle of a dump. PostgreSQL's dumps create
 // all tables first, so Yekbar's can stay empty for hours while others are loaded. The dumps of
 // the other databases fill each table before they create the next.
+//
+// PostgreSQL hides one role's statements from other roles, so the COPY of psql may go unseen.
 const loadingSession = `SELECT 1
 FROM pg_catalog.pg_stat_activity
 WHERE datname = pg_catalog.current_database()

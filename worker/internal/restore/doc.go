@@ -27,7 +27,10 @@
 // still has the claims of these commits.
 //
 // The first check needs a broker that keeps acknowledged messages (a broker.Positioner). With any
-// other broker, only a worker that runs through the restore notices it.
+// other broker, only a worker that runs through the restore notices it. The first check also misses
+// messages that come after an unacknowledged message, messages without a usable ID, and messages
+// from a time whose claims were already deleted for their age. A process that runs only
+// effects asks no broker. So it can start, and repeat calls, before a consumer raises the alarm.
 //
 // # What the worker then does
 //
@@ -54,5 +57,9 @@
 //   - Another program has consumed the subscription before (takeover.go).
 //   - The broker has lost the subscription or its positions (resume.go).
 //   - Somebody has deleted the claims, and nothing else (deleted_claims.go).
+//   - A person has erased or corrected a message that was held without its ID. The broker's copy
+//     then matches no stored message, so it looks lost.
+//   - A message on Kafka has waited until the claims of later messages were pruned, and then the
+//     worker was killed. If Kafka doesn't tell the age of those messages, their claims look lost.
 //   - A wrapper of the source changes the IDs of messages, or drops messages (at_start.go).
 package restore

@@ -25,7 +25,7 @@ func (c *Checker) arrayNulls() error {
 // converts it. It would store other IDs than a usual session, so neither finds the other's claims.
 //
 // If such sessions have written the stored claims, they must go on. Following the refusal would
-// let those messages take effect again.
+// let those messages take effect again. The program yekbar then needs that encoding too.
 func (c *Checker) encoding() error {
 	var client, server string
 	err := c.row("SELECT pg_catalog.current_setting('client_encoding'), pg_catalog.current_setting('server_encoding')").Scan(&client, &server)
