@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
@@ -24,6 +25,9 @@ const (
 // by side. None of them may be blamed for the crashes.
 func TestLargeMessagesUnderAMemoryCap(t *testing.T) {
 	servers.Long(t)
+	if testrun.Race() {
+		t.Skip("the race detector multiplies the memory: run make test-long PART=newest")
+	}
 	const messages = 24
 
 	server := servers.StartNATS(t, servers.Options{Settings: map[string]string{"max_payload": "9MB"}})
