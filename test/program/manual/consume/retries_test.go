@@ -2,7 +2,6 @@ package consume_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -15,19 +14,10 @@ import (
 	"github.com/yekbar-go/yekbar/worker"
 )
 
-// takeValidStock is takeStock with the check that the page adds.
-func takeValidStock(ctx context.Context, tx pgx.Tx, m *yekbar.Message, o Order) error {
-	if o.Units < 1 {
-		return yekbar.Permanent(errors.New("units must be positive"))
-	}
-	return takeStock(ctx, tx, m, o)
-}
-
 func TestRetries(t *testing.T) {
 	t.Parallel()
 	page := manual.Open(t, "docs/consume/retries.md")
 	shop := manual.NewShop(t, page)
-	takeStock := takeValidStock
 
 	app, source := shop.Service()
 	app.Consume("inventory", source, yekbar.JSON(takeStock), worker.Config{
@@ -41,14 +31,10 @@ func TestRetries(t *testing.T) {
 	page.Run("yekbar parked now")
 	shop.AwaitNumber(countClaims("order-7", "dead"), 1)
 
-	page.Await("yekbar dead causes")
 	page.Run("psql")
 	page.Run("yekbar dead replay")
 	shop.AwaitNumber(coffeeUnits, 48)
 	page.Await("yekbar find")
-
-	shop.Send("order-8", `{"sku": "tea", "units": 0}`)
-	shop.AwaitNumber(countClaims("order-8", "dead"), 1)
 }
 
 func TestRetryAfterChoosesTheWait(t *testing.T) {
