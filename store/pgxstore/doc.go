@@ -75,7 +75,9 @@
 // so that a frozen or vanished process loses its locks, at the latest 15 seconds after the handler's
 // deadline. The idle limit doesn't count while a request or an answer is half sent. For that case
 // set tcp_keepalives_idle, tcp_keepalives_interval and tcp_user_timeout, on the server or in the
-// connection string's options parameter.
+// connection string's options parameter. InTx gets a limit for its statements only if its context has
+// a deadline. Give one to your own statements too: if the server goes silent, a statement without a
+// deadline keeps its place in the pool.
 //
 // # COMMIT
 //

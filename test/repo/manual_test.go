@@ -38,7 +38,7 @@ func TestTheContentsListEachPage(t *testing.T) {
 // The package test/harness/manual then makes sure that the test runs every command of the page.
 func TestATestFollowsEachTranscript(t *testing.T) {
 	t.Chdir(top)
-	pageName := regexp.MustCompile(`"(docs/[\w/-]+\.md)"`)
+	pageName := regexp.MustCompile(`"([\w/-]+\.md)"`)
 	var followed []string
 	for file, source := range sources(t, ".go") {
 		followsPages := strings.HasPrefix(file, "test/program/manual/") || strings.Contains(source, "/test/harness/manual") ||

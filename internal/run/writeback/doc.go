@@ -16,5 +16,8 @@
 // and stops a transaction that has the wrong [Level]. The consumer then runs it again at the right
 // one. [Habits] remember that level for later messages. [Turns] keep conflicts rare.
 //
+// Turns can't hold back another consumer. If that consumer changes a row without a pause, a handler
+// that writes the row back can lose until its attempt fails. Such a handler needs FOR UPDATE.
+//
 // The package does no I/O, and reads no SQL: sqlscan turns a statement into a [Use].
 package writeback
