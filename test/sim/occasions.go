@@ -89,7 +89,7 @@ func checkOccasions(t *testing.T, n uint64, reached map[string]int) {
 		fmt.Fprintf(&table, "\n%6d  %s", reached[occasion], occasion)
 	}
 	t.Logf("of %d seeds:%s", n, &table)
-	if t.Failed() || *without != "" {
+	if t.Failed() || *with != "" || *without != "" {
 		return
 	}
 	for occasion, among := range occasions {

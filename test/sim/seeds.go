@@ -19,6 +19,7 @@ var (
 	seeds       = flag.Uint64("seeds", 0, "how many seeds to run (default: as many as the test says)")
 	maxFailures = flag.Int("failures", 5, "end after so many failed seeds")
 	onlyRules   = flag.String("rules", "", "count only violations of these rules towards -failures, such as twice|order")
+	with        = flag.String("with", "", "switch these features on in every seed, and few others, such as timers,restore")
 	without     = flag.String("without", "", "switch these features off, such as stuck,conflict")
 	show        = flag.String("show", "", "print the events and log lines that match this expression")
 	exact       = flag.Bool("exact", false, "the runtime is that of ./test/sim/exact: repeat each seed exactly")
@@ -40,9 +41,9 @@ func Run(t *testing.T, n uint64, open func(links bool) *Database) {
 	if err != nil {
 		t.Fatalf("-rules: %v", err)
 	}
-	for name := range strings.SplitSeq(*without, ",") {
+	for name := range strings.SplitSeq(*with+","+*without, ",") {
 		if _, ok := features[name]; !ok && name != "" {
-			t.Fatalf("-without: there is no feature %q; see test/sim/config.go", name)
+			t.Fatalf("there is no feature %q; see test/sim/config.go", name)
 		}
 	}
 	// One processor is the fastest, because goroutines hand over to each other all the time.
