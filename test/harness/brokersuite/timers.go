@@ -105,15 +105,25 @@ func (s *scenario) startSessions(work time.Duration, c worker.Config) (*service.
 	return app, store
 }
 
-// awaitCount waits until a query returns a number.
+// awaitCount waits until a query returns a number. It goes on while the count grows, because the
+// time for a long backlog depends on the machine.
 func (s *scenario) awaitCount(query string, want int) {
-	s.check(await.Poll(s.t.Context(), s.patience(), func(ctx context.Context) error {
-		var got int
+	var got int
+	count := func(ctx context.Context) error {
 		if err := s.db.DB.QueryRowContext(ctx, query).Scan(&got); err != nil || got == want {
 			return err
 		}
 		return fmt.Errorf("%s returns %d, want %d", query, got, want)
-	}))
+	}
+
+	for {
+		before := got
+		err := await.Poll(s.t.Context(), s.patience(), count)
+		if err == nil || got <= before {
+			s.check(err)
+			return
+		}
+	}
 }
 
 func (s *scenario) wantClosed(when, want string) {
