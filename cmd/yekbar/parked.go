@@ -56,6 +56,8 @@ type parkedNowCommand struct{ chooseFlags }
 func (parkedNowCommand) Help() string {
 	return `A worker makes the next attempt within seconds, instead of at the time that is set for it. A message that waits for an earlier message of its ordering key keeps waiting.
 
+A timer that you name fires at once, even if a message that would cancel it still waits in the broker. --all leaves out the timers that have not fired yet.
+
 ` + manyHelp + `
 
 ` + eachFields + `

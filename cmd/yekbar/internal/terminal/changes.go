@@ -137,13 +137,16 @@ func (p *Printer) leftOut(r *operate.Changes) {
 		switch {
 		case reason == yekbar.ReasonUnknown:
 			list = operate.Run("effects list", r.Consumer)
+		case reason == yekbar.ReasonTimer:
+			why = "could fire too early"
+			list = operate.Run("parked list", r.Consumer).Set("--held-as", reason)
 		case reasons.Of(reason).NoPayload:
 			why = "can't be applied as they are"
 		}
 		p.warn(fmt.Sprintf("left out: %s held as %s, which %s. Look at each: %s", messages(r.LeftOut[reason]), reason, why, p.line(list)))
 
 		isEffect := r.DueFor != nil && r.DueFor.Effect
-		if !refuse.BulkReplayChosen(reason, isEffect) {
+		if r.Action == audit.Replay && !refuse.BulkReplayChosen(reason, isEffect) {
 			p.Note("If you have corrected Config.ID or Config.Scope, add --held-as %s to replay them together.", reason)
 		}
 	}

@@ -105,6 +105,23 @@ func TestOrderWarningNeedsAKey(t *testing.T) {
 	b.want(b.run(b.PlanReplay(ctx, all, operate.ReplayOptions{})), "some of them have an ordering key")
 }
 
+// A person who retries the failed timers must not fire all the others.
+func TestDueNowLeavesOutWaitingTimers(t *testing.T) {
+	b := newBench(t)
+	ctx := t.Context()
+	b.hold("failed", "", yekbar.StateParked, false)
+	b.addDead("waiting", yekbar.ReasonTimer, func(h *yekbar.HeldMessage) { h.State = yekbar.StateParked })
+
+	all := operate.Choice{Consumer: "c", All: true}
+	b.want(b.run(b.PlanDue(ctx, all)), "due: 1 message", "left out: 1 message held as timer", "yekbar parked list c --held-as timer")
+	if err := b.run(b.PlanDue(ctx, all)); err != nil || strings.Contains(b.said(), "replay") {
+		t.Errorf("it advises a replay for a timer: %v", err)
+	}
+
+	named := operate.Choice{Consumer: "c", IDs: []string{"waiting"}}
+	b.want(b.run(b.PlanDue(ctx, named)), "waiting: due now")
+}
+
 func TestDryRunAndQuestion(t *testing.T) {
 	b := newBench(t)
 	ctx := t.Context()
