@@ -41,7 +41,10 @@ func TestBillingChargesOnce(t *testing.T) {
 	server := httptest.NewServer(provider)
 	t.Cleanup(server.Close)
 
-	mem := membroker.New(membroker.Config{Capabilities: membroker.Typical()})
+	abilities := membroker.Typical()
+	abilities.KeyAffinity = true // as on Kafka or with single_active, for a consumer that needs order
+	mem := membroker.New(membroker.Config{Capabilities: abilities})
+
 	app := service.New(store)
 	addBilling(app, mem.Source("orders"), mem.Publisher(), effect.HTTP{URL: server.URL})
 	check(t, app.Err())
