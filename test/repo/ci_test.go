@@ -1,6 +1,7 @@
 package repo
 
 import (
+	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 // The real script runs here, with stand-ins for make and for the check of the pin.
@@ -22,9 +24,19 @@ func TestCIRunsItsStages(t *testing.T) {
 			test "$PLANTED" != slots || printf 'Slots: held for 9 s\n       9 s  TestLease\n'
 			test "$PLANTED" != "work in $2" || (ulimit -t 2 && while :; do :; done) # the kernel ends it after 2 s
 			test "$PLANTED" != "$2" || { printf 'FAILED: TestSum\n    wrong\nnoise\n    noise\n'; exit 2; }
-			test "$PLANTED" != "Ctrl-C in $2" || { kill -INT $PPID; echo 'FAILED: TestWithoutItsServer'; exit 2; }
+			test "$PLANTED" != "Ctrl-C in $2" || { kill -INT $SCRIPT; echo 'FAILED: TestWithoutItsServer'; exit 2; }
+			test "$PLANTED" != meeting || if [ "$2" = lint ]; then echo linted >meeting; else cat meeting; fi
 			test "$2" != test-brokers || echo 'FLAKY: TestSlow'`,
 	})
+
+	// Two stages can meet at this pipe only if they run at the same time.
+	if out, err := exec.Command("mkfifo", filepath.Join(clone, "meeting")).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+
 	for _, test := range []struct {
 		args, planted string
 		status        int
@@ -36,12 +48,16 @@ func TestCIRunsItsStages(t *testing.T) {
 		{"test", "", 0, `make got --keep-going test QUICK=0`}, // no other stage runs the large cases
 		{"", "test", 1, `lint +passed.*\ntest +FAILED in \d+ s.*\n +FAILED: TestSum\n +wrong\nrace +passed.*\ndatabases +passed.*\n` +
 			`brokers +passed.*\n +FLAKY: TestSlow\nprogram +passed.*\nci: FAILED.*\.ci/run test\n$`},
+		{"", "lint", 1, `lint +FAILED in \d+ s.*\n +FAILED: TestSum\n(?s:.*)brokers +passed(?s:.*)\.ci/run lint\n$`},
+		{"brokers lint", "meeting", 0, `linted\n(?s:.*)brokers +passed.*\n.*\nlint +passed`},
 		{"", "Ctrl-C in test", 130, `lint +passed.*\ntest +interrupted\nci: interrupted after \d+ s\n$`},
 		{"", "pin", 1, `^NOT PINNED\n$`},
 		{"race", "pin", 0, `summary.*\nrace +passed.*\nci: passed`},
 		{"race tests", "", 2, `^ci: there is no stage "tests"`},
 	} {
-		run := exec.CommandContext(t.Context(), "bash", append([]string{filepath.Join(clone, ".ci/run")}, strings.Fields(test.args)...)...)
+		run := exec.CommandContext(ctx, "bash", "-c", "SCRIPT=$$ exec bash .ci/run "+test.args)
+		run.Dir = clone
+		run.WaitDelay = time.Second
 		run.Env = append(os.Environ(), "PATH="+clone+":"+os.Getenv("PATH"), "CC=true", "PLANTED="+test.planted)
 		out, err := run.CombinedOutput()
 		if run.ProcessState.ExitCode() != test.status || !regexp.MustCompile(test.want).Match(out) {
