@@ -61,7 +61,8 @@
 // # Adding a feature
 //
 // Name it in features. Let its calls pass through call, so that they meet faults. Give it
-// items, check them in checks.go, and plant a bug in package planted that the check finds.
+// items, check them in checks.go, and plant a bug in package planted that the check finds. Give that
+// bug the features with which a hundred seeds find it.
 // A new warning needs its cause in warnings.go.
 //
 // # Why the checks have no races
