@@ -11,6 +11,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 )
 
 // decompressorWith returns the decompressor of a source with these options.
@@ -39,6 +41,13 @@ func compressed(t *testing.T, with kgo.CompressionCodec, records []byte) ([]byte
 
 // It is not parallel, because it counts the allocations of the process.
 func TestABatchThatInflatesIsRefusedBeforeItsMemoryIsTaken(t *testing.T) {
+	// The sum includes the smaller buffers from which the last one has grown. With the race
+	// detector, a bytes.Buffer allocates each of them twice.
+	mostMiB := uint64(200)
+	if testrun.Race() {
+		mostMiB *= 2
+	}
+
 	zeros := make([]byte, 256<<20)
 	for _, with := range []kgo.CompressionCodec{kgo.GzipCompression(), kgo.ZstdCompression(), kgo.Lz4Compression(), kgo.SnappyCompression()} {
 		batch, codec := compressed(t, with, zeros)
@@ -49,8 +58,7 @@ func TestABatchThatInflatesIsRefusedBeforeItsMemoryIsTaken(t *testing.T) {
 		_, err := d.Decompress(batch, codec)
 		runtime.ReadMemStats(&after)
 
-		// The sum includes the smaller buffers from which the last one has grown.
-		if taken := (after.TotalAlloc - before.TotalAlloc) >> 20; !errors.Is(err, kgo.ErrMaxDecompress) || taken > 200 {
+		if taken := (after.TotalAlloc - before.TotalAlloc) >> 20; !errors.Is(err, kgo.ErrMaxDecompress) || taken > mostMiB {
 			t.Errorf("codec %d: got %v after %d MiB, want a refusal", codec, err, taken)
 		}
 	}
