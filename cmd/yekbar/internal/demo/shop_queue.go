@@ -69,8 +69,8 @@ type shopQueue struct {
 	// If Persists is set, calls run in the background.
 	calls      chan struct{} // limits them
 	background sync.WaitGroup
-	mu         sync.Mutex
-	errs       []error // of these calls
+	mu         sync.Mutex // for errs and unclear
+	errs       []error    // of these calls
 }
 
 // openShopQueue makes a queue on the broker that the flags name. If they name
@@ -235,8 +235,8 @@ func unconfirmed(ms []*yekbar.Message, confirmed []int) []*yekbar.Message {
 
 // publishBad publishes a bad message after all earlier messages, and returns
 // when the broker has confirmed it. There should be only one of it. So the demo
-// doesn't kill its own broker meanwhile. If another broker fails, the message
-// may exist twice; unclear counts that.
+// doesn't kill its own broker meanwhile. If another broker fails, or the answer
+// to a webhook is lost, the message may exist twice; unclear counts that.
 func (q *shopQueue) publishBad(ctx context.Context, reason string, m *yekbar.Message) error {
 	publish := q.Publisher.Publish
 	switch {
@@ -247,15 +247,21 @@ func (q *shopQueue) publishBad(ctx context.Context, reason string, m *yekbar.Mes
 	case reason == yekbar.ReasonUndecodable:
 		q.Undecodable(m)
 	}
+
+	repeated := func(n int) {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.unclear[reason] += int64(n)
+	}
 	if q.Persists {
-		q.inBackground(ctx, []*yekbar.Message{m}, func(int) {})
+		q.inBackground(ctx, []*yekbar.Message{m}, repeated)
 		return ctx.Err()
 	}
 	if err := q.flush(ctx); err != nil {
 		return err
 	}
 	return q.process.whileUp(func() error {
-		return q.publishAll(ctx, []*yekbar.Message{m}, publish, func(n int) { q.unclear[reason] += int64(n) })
+		return q.publishAll(ctx, []*yekbar.Message{m}, publish, repeated)
 	})
 }
 

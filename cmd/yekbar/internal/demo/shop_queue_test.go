@@ -61,6 +61,23 @@ func newShopQueue(p broker.Publisher, chaos, persists bool) *shopQueue {
 	}
 }
 
+// Nothing shows that two requests without an ID are one message, so each becomes a dead letter.
+func TestABadMessageThatIsSentAgainMayExistTwice(t *testing.T) {
+	for _, persists := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newShopQueue(&flakyPublisher{plan: []func([]*yekbar.Message) error{outage}}, true, persists)
+			err := c.publishBad(t.Context(), yekbar.ReasonIdentity, c.message(nil, []byte("a")))
+			if err := errors.Join(err, c.finish(t.Context())); err != nil {
+				t.Fatal(err)
+			}
+
+			if got := c.unclear[yekbar.ReasonIdentity]; got != 1 {
+				t.Errorf("with Persists %v, %d messages may exist twice, want 1", persists, got)
+			}
+		})
+	}
+}
+
 func TestUnconfirmedMessagesArePublishedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &flakyPublisher{plan: []func([]*yekbar.Message) error{outage, onlyFirst, outage}}
