@@ -14,6 +14,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/console"
@@ -51,7 +52,7 @@ func startServer(t *testing.T, args ...string) *server {
 	return s
 }
 
-// says returns the next match of a pattern in the output. callTimeout ends the wait.
+// says returns the next match of a pattern in the output. callContext ends the wait.
 func (s *server) says(pattern string) string {
 	s.t.Helper()
 	for s.output.Scan() {
@@ -77,7 +78,7 @@ type visitor struct {
 
 func newVisitor(t *testing.T) *visitor {
 	jar, _ := cookiejar.New(nil) // it never fails
-	return &visitor{t: t, client: &http.Client{Jar: jar, Timeout: callTimeout}, header: http.Header{}, at: &url.URL{}}
+	return &visitor{t: t, client: &http.Client{Jar: jar, Timeout: 5 * time.Minute}, header: http.Header{}, at: &url.URL{}}
 }
 
 // send gets an address, or with a form posts to it. The answer must have the status and the text.

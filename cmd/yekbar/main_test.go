@@ -34,8 +34,18 @@ func long(t *testing.T) {
 	}
 }
 
-// callTimeout is how long a call of the program may take.
-const callTimeout = 5 * time.Minute
+// callContext ends shortly before go test gives up, so that a call which hangs fails with its
+// output. A call has no limit of its own, because its time depends on the machine.
+func callContext(t *testing.T) context.Context {
+	deadline, hasDeadline := t.Deadline()
+	if !hasDeadline {
+		return context.Background()
+	}
+
+	ctx, cancel := context.WithDeadline(context.Background(), deadline.Add(-10*time.Second))
+	t.Cleanup(cancel)
+	return ctx
+}
 
 // command prepares a call of the program. The call has its own temporary
 // directory, which must be empty at the end.
@@ -45,9 +55,7 @@ func command(t *testing.T, args ...string) *exec.Cmd {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
-	t.Cleanup(cancel)
-	c := exec.CommandContext(ctx, self, args...)
+	c := exec.CommandContext(callContext(t), self, args...)
 	temp := t.TempDir()
 	// Without this GORACE option, the race detector delays the end of each
 	// process by a second.

@@ -223,7 +223,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 				test, folder = "TestSQLiteSimulation", "../sqlite"
 			}
 			search := exec.CommandContext(t.Context(), "go", "test", "-overlay", b.plant(t), "-vet=off", "-timeout=55m", "-run=^"+test+"$", folder,
-				"-seeds=3000", "-with="+b.needs, "-failures=1", "-rules="+b.rules)
+				"-seeds=50000", "-with="+b.needs, "-failures=1", "-rules="+b.rules)
 			out, _ := search.CombinedOutput() // it must fail
 
 			found := regexp.MustCompile(`seed \d+: (` + b.rules + `).*`).Find(out)

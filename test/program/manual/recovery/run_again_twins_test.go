@@ -120,7 +120,7 @@ func TestAPayoutThatBeginsBeforeItsDropIsPaidOnce(t *testing.T) {
 	})
 	i.after(`psql "$DATABASE_URL" -c "UPDATE wrong_fees`, func() {
 		// The page says to repeat the drop, and then to undo it for the payout that it lists.
-		drop, _, _ := strings.Cut(i.page.Block("console", "--drop"), "\nwarning")
+		drop, _, _ := strings.Cut(i.page.Block("console", "--drop"), "\n...")
 		i.page.Must(strings.TrimPrefix(drop, "$ "))
 
 		i.AwaitNumber(`SELECT count(*) FROM unsent JOIN withdrawals ON id = order_id WHERE status <> 'dropped'`, 1)
