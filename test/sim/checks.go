@@ -19,7 +19,7 @@ import (
 )
 
 // The checks run at the moment of their event. They need the world's lock. The numbers of
-// rules are those of docs/reference/guarantees.md.
+// rules are those of docs/reference/guarantees.md and docs/reference/guarantees-sending.md.
 
 // evidence counts the faults that have hit the items of one ID.
 type evidence struct {

@@ -1,5 +1,5 @@
 // Package sim runs the whole system under faults, in virtual time, and checks the
-// guarantees of docs/reference/guarantees.md.
+// guarantees of docs/reference/guarantees.md and docs/reference/guarantees-sending.md.
 //
 // One seed chooses a configuration, a workload and faults. One to four processes run a
 // worker, a worker of effects, one of timers, a relay, a consumer of the relay's output, and an HTTP

@@ -168,7 +168,7 @@ func mixedKeys(topic string) (keys [][]byte, ms []*yekbar.Message) {
 	return keys, ms
 }
 
-// Each cell of the manual's table: the doctor names the option, and with it no key moves.
+// For the partitioner of each other client, the doctor names the option, and with it no key moves.
 func TestPartitionersOfOtherClients(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()

@@ -72,7 +72,7 @@ func TestACopyInFlightIsNoDuplicate(t *testing.T) {
 	})
 }
 
-// The rights are those of the manual.
+// The rights are those of examples/verify/README.md.
 func TestFewRightsAndAnySearchPathSuffice(t *testing.T) {
 	prove(t, func(s *site) {
 		s.exec("ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC")

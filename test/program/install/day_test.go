@@ -19,8 +19,9 @@ import (
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
 
-// TestADevelopersDay does to the example shop what docs/develop/local.md describes. After each event the
-// shop must go on by itself, or after the one command that its message names.
+// TestADevelopersDay does to the example shop what happens on a developer's machine, which includes the
+// cases of docs/develop/local.md. After each event the shop must go on by itself, or after the one command
+// that its message names.
 func TestADevelopersDay(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()

@@ -1,4 +1,6 @@
-// Probed is the quickstart's program with the probes and logs of docs/production/kubernetes.md.
+// Probed is the quickstart's program with the probes of docs/production/kubernetes.md, and the
+// logger of docs/production/logs.md.
+//
 // It is a program of its own, so that a test can send it signals and read its standard error.
 package main
 
