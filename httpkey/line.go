@@ -17,6 +17,9 @@ import (
 // Requests wait for a connection in a line of their own, and not in the pool. The pool's line has
 // no limit, and serves the clients that are about to give up; see package patience. Workers and
 // relays would also have to wait behind all requests.
+//
+// A pool without a limit has no line, so nothing limits its requests under overload. With sqlstore,
+// the user must therefore call SetMaxOpenConns.
 
 // mostWaiting limits a line. A waiting request takes about 40 KiB, with its HTTP connection.
 const mostWaiting = 2000

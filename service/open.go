@@ -67,6 +67,9 @@ func (s *Service[Tx]) tryLateSources(ctx context.Context) {
 // AwaitDatabase waits until the store's database answers, or ctx ends. Call it before steps of
 // your own, such as a migration; Run waits by itself. It returns at once if the server refuses,
 // for example the password.
+//
+// Only Run opens the port of the probes. So a startup probe fails during this wait, and can restart
+// the process in a long outage.
 func (s *Service[Tx]) AwaitDatabase(ctx context.Context) error {
 	if err := late.AwaitDatabase(ctx, s.log(), s.migrator); err != nil {
 		return fmt.Errorf("yekbar/service: connecting to the database: %w", err)

@@ -14,6 +14,9 @@ import (
 
 // Serve has Run listen at h.Addr, serve requests, and shut the server down. With a
 // TLSConfig, which must have the certificate, it serves HTTPS.
+//
+// The server takes no new requests once the shutdown has begun. So a pod that gets its
+// requests through a Kubernetes Service needs a preStop hook, which delays the shutdown.
 func (s *Service[Tx]) Serve(h *http.Server) { s.serve(requests, h) }
 
 // ServeProbes is Serve for a server that stops last, and answers these paths:

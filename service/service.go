@@ -25,7 +25,8 @@ type Config struct {
 	// Observer sees the operations of all parts. If it is a [Telemetry], it also adds
 	// traces to messages, and reports gauges. Default: none.
 	Observer yekbar.Observer
-	// Logger gets the logs of all parts. Default: slog.Default().
+	// Logger gets the logs of all parts. Default: slog.Default(). The wording of a line can
+	// change in any release, so build alerts on metrics.
 	Logger *slog.Logger
 	// Release names the version of your program: see worker.Config.Release.
 	Release string

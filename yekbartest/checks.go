@@ -20,7 +20,8 @@ import (
 //
 // [AtOnce] is skipped unless the pool has a connection for each sample. It holds the first
 // COMMIT for a second, or ten times as long as that handler took. The limit is a quarter of
-// Config.Timeout, and at most 10 s. A handler that reads later is not caught.
+// Config.Timeout, and at most 10 s. A handler that reads later is not caught. SQLite and
+// memstore serialize transactions, so they hide the mistakes that this check looks for.
 //
 // [InOneBatch] is skipped if the consumer notices state that lasts until COMMIT, and stops
 // sharing transactions. It then names that state.

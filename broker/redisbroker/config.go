@@ -36,6 +36,9 @@ type SourceConfig struct {
 	// stay headers instead: ce-…, yekbar-…, content-type, traceparent, tracestate and baggage.
 	// An entry can't be decoded if a field is not UTF-8, or has two different values. If an
 	// entry has a field named "*", that field is the payload.
+	//
+	// A replay doesn't decode an entry again. So if entries have died as undecodable before
+	// you set Payload, read them again with yekbar rewind, and discard the dead letters.
 	Payload string
 	// ID is the name of a field that has the ID of entries without ce-id; default none.
 	ID string

@@ -14,6 +14,8 @@ import (
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 )
 
+// A ConnResolver chooses the connection of each query, and so would send it past the transaction.
+
 // bunIn returns a *bun.DB that works in the handler's transaction. Pass root's query hooks.
 // The result has root's models. Add WithDiscardUnknownColumns and WithNamedArg if root has them.
 // Don't use bun.Tx{Tx: tx} instead: it compiles, and then panics.

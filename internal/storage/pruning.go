@@ -11,7 +11,8 @@ const (
 	// maxGap is how much time between two calls counts. After a longer time the
 	// consumer was down.
 	maxGap = 10 * time.Minute
-	// maxPace is how fast the watermark may move, compared with the clock.
+	// maxPace is how fast the watermark may move, compared with the clock. A slow
+	// pace gives a person time to notice a wrong retention before the claims are gone.
 	maxPace = 2
 )
 

@@ -1,5 +1,6 @@
 // Package standstill notices that the whole process has stood still: at a breakpoint, after
-// SIGSTOP, or in a machine that was frozen or asleep.
+// SIGSTOP, or in a machine that was frozen or asleep. In production, the usual causes are swapping,
+// a migrated machine, and a platform that gives the process no processor between requests.
 //
 // Afterwards all time limits are over at once, leases have ended, and servers have closed their
 // connections. Each part would report that as an outage or a hang. Instead the Watch logs one line,

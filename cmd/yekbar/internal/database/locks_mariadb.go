@@ -35,7 +35,8 @@ func (o *ownConnections) Connect(ctx context.Context) (driver.Conn, error) {
 }
 
 // findWait finds a connection of this program that waits for a lock. The server ends
-// the wait after the time that lockLimited has set.
+// the wait after the time that lockLimited has set. On MySQL, the user needs SELECT on
+// performance_schema for this search.
 func (o *ownConnections) findWait(db *sql.DB) (w lockWait, err error) {
 	ctx, done := lockQueryContext()
 	defer done()

@@ -18,6 +18,9 @@ import (
 //   - The kernel notices that nobody acknowledges a connection's packets, as after a failover.
 //   - If a connection has waited for long, a second connection logs in. A server that is busy or
 //     full still answers that. A frozen server doesn't, and neither does a tunnel that leads nowhere.
+//
+// A pooler such as PgBouncer acknowledges the packets and answers the login itself. So behind a
+// pooler, only its own time limits notice a silent server.
 
 // ErrSilent is the error of a connection that was given up, and the cause of [Database.UntilSilent].
 var ErrSilent = errors.New("the database has stopped answering")
