@@ -199,6 +199,44 @@ func TestABatchStopsAtACopyOfADeadLetter(t *testing.T) {
 	}
 }
 
+// A message that needs no handler is done even while earlier messages of its batch wait. That must
+// not let the next message become a dead letter in front of them.
+func TestADeadLetterOfABatchStaysBehindTheMessagesThatWait(t *testing.T) {
+	a := keyMessages("a", 3)
+	for name, needsNoHandler := range map[string]*yekbar.Message{
+		"an ignored message": {Type: "tombstone", OrderingKey: "a"},
+		"a duplicate":        a[0],
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := newLab(t, withKeyAffinity)
+				var hasFailed atomic.Bool
+				handle := func(_ context.Context, tx *memstore.Tx, m *yekbar.Message) error {
+					switch {
+					case m.ID == "busy":
+						sleep(time.Second) // so that the others share a batch
+					case m.ID == "a-2" && !hasFailed.Swap(true):
+						return yekbar.RetryAfter(errBadPrice, time.Minute)
+					}
+					return appendToKeyLog(tx, m)
+				}
+				isTombstone := func(m *yekbar.Message) bool { return m.Type == "tombstone" }
+				l.start(handle, yekbar.Config{Ignore: isTombstone}, worker.Config{Concurrency: 1, Batch: 10})
+
+				publish(t, l.broker, a[0])
+				runFor(time.Second)
+				publish(t, l.broker, &yekbar.Message{ID: "busy"})
+				runFor(time.Millisecond)
+
+				withoutID := &yekbar.Message{OrderingKey: "a", Payload: []byte("no ID")}
+				publish(t, l.broker, a[1], a[2], needsNoHandler, withoutID)
+				runFor(time.Hour)
+				l.expectKeyLog("a", "a-1 a-2 a-3")
+			})
+		})
+	}
+}
+
 func TestADeadLetterExpiresUnlessMessagesWaitBehindIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, withKeyAffinity)

@@ -205,7 +205,15 @@ func (q *queue) follow(follower, previous *job) {
 
 // previousIsDone reports whether every earlier job of j's key in its batch is done. Until then
 // nothing may be stored or counted about j.
-func (j *job) previousIsDone() bool { return j.previous == nil || j.previous.decision == acknowledge }
+func (j *job) previousIsDone() bool {
+	// A duplicate or an ignored message is done even while the jobs in front of it are not.
+	for earlier := j.previous; earlier != nil; earlier = earlier.previous {
+		if earlier.decision != acknowledge {
+			return false
+		}
+	}
+	return true
+}
 
 // finish ends a batch. The decision of each job says what becomes of that job.
 func (q *queue) finish(b batch) (out []*job) {

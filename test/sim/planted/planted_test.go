@@ -92,7 +92,7 @@ var plantedBugs = []plantedBug{
 
 	{"a delivery is stored over another one's claim", "flaky,poison,copy,copies,leases,operator", "early ack|lost|correction|twice|unseen|revived", "worker/hold.go", "version := storage.Unclaimed", `version := yekbar.Version("")`},
 	{"a person changes what a colleague has replayed", "operator,permanent,slow", "unseen", "store/memstore/operator.go", "s.checkVersion(k, version)", `s.checkVersion(k, "")`},
-	{"a follower is parked before the message in front of it", "flaky,poison,limit,refuse", "order: m", "worker/queue.go", "return j.previous == nil || j.previous.decision == acknowledge", "return true"},
+	{"a follower is parked before the message in front of it", "flaky,poison,limit,refuse", "order: m", "worker/queue.go", "if earlier.decision != acknowledge {", "if false {"},
 	{"a stuck handler keeps what its attempt took", "stuck", "progress|liveness|leak", "worker/stuck_handler.go", "\tdefer a.release()\n", ""},
 	{"a message is applied although its claim may be deleted", "retention", "twice|revived", "worker/too_old.go", "w.mayBeTooOld(j) && w.ownsID(j)", "false"},
 	{"the producer's time doesn't count", "dated,retention,copy", "twice", "worker/too_old.go", "date = date.orEarlier(j.message.Time)", ""},
