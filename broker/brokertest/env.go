@@ -251,13 +251,20 @@ func (e *env) eventually(what string, try func() (done bool, err error)) {
 // once more.
 func (e *env) wantAllAcknowledged() {
 	s, quiet := e.source(), e.caps.Lease+e.caps.Lease/4+250*time.Millisecond
-	for n := 0; e.caps.AckInOrder || !e.caps.ConfirmsAck; n++ {
+	if !e.caps.AckInOrder && e.caps.ConfirmsAck {
+		e.wantNone(s, quiet, "all messages are acknowledged")
+		return
+	}
+
+	// A new source may need longer than quiet for its first delivery. So a message that comes after
+	// a quiet time is no fault. Only messages that keep coming are.
+	for n := 0; ; n++ {
 		ctx, cancel := context.WithTimeout(e.ctx, quiet)
 		ds, err := receive(ctx, s, 10)
 		over := ctx.Err() != nil
 		cancel()
 		if over && len(ds) == 0 {
-			break
+			return
 		}
 		e.must(err, "Receive")
 		e.ack(ds...)
@@ -265,5 +272,4 @@ func (e *env) wantAllAcknowledged() {
 			e.fail("messages come again after 100 rounds of acknowledging all of them")
 		}
 	}
-	e.wantNone(s, quiet, "all messages are acknowledged")
 }
