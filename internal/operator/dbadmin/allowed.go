@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 
 	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/storage/tablerepair"
@@ -43,12 +42,10 @@ func (db DB) allowedPostgreSQL(ctx context.Context, table string, rights []strin
 	return err
 }
 
-var mariaDBColumns = sync.OnceValues(func() (map[string][]string, error) { return tablerepair.Columns(schema.MariaDB) })
-
 // allowedMariaDB tries, because the catalog lacks the rights that come from roles. EXPLAIN needs
 // the same rights as its statement, and changes nothing.
 func (db DB) allowedMariaDB(ctx context.Context, table string, rights []string) error {
-	columns, err := mariaDBColumns()
+	columns, err := tablerepair.Columns(schema.MariaDB)
 	if err != nil {
 		return err
 	}

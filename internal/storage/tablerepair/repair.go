@@ -3,7 +3,9 @@ package tablerepair
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
+	"sync"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/catalog/tables"
@@ -33,6 +35,35 @@ func Columns(d schema.Dialect) (map[string][]string, error) { return ColumnsAt(d
 
 // ColumnsAt is Columns for the tables of one version.
 func ColumnsAt(d schema.Dialect, version int) (map[string][]string, error) {
+	key := dialectVersion{d, version}
+	known, isKnown := knownColumns.Load(key)
+	if !isKnown {
+		read, err := readColumns(d, version)
+		if err != nil {
+			return nil, err
+		}
+		known, _ = knownColumns.LoadOrStore(key, read)
+	}
+
+	// The caller may change its copy.
+	columns := map[string][]string{}
+	for table, names := range known.(map[string][]string) {
+		columns[table] = slices.Clone(names)
+	}
+	return columns, nil
+}
+
+// knownColumns has the results of readColumns, by dialectVersion. A repair asks for every version
+// while its transaction is open, and the server ends a transaction that is idle for too long.
+var knownColumns sync.Map
+
+type dialectVersion struct {
+	dialect schema.Dialect
+	version int
+}
+
+// readColumns reads the columns from the texts of the migrations.
+func readColumns(d schema.Dialect, version int) (map[string][]string, error) {
 	ss, err := withoutComments(schema.Names{}, d, version)
 	if err != nil {
 		return nil, err
