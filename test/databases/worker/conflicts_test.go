@@ -14,8 +14,10 @@ import (
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
+	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/worker"
 )
@@ -146,13 +148,19 @@ func TestAnAdaptiveBatchGivesWay(t *testing.T) {
 			return err
 		}, yekbar.Config{Retry: yekbar.Backoff{Tries: 1}}, worker.Config{Batch: worker.Adaptive, Concurrency: 1, MaxAttempts: 1})
 		published := 0
-		s.await("a batch that gives way", func() bool { // on a busy machine, messages may be too slow for batches at first
+		hasGivenWay := await.Within(time.Minute, func() bool {
 			for waiting := published - s.broker.Counts("orders").Acked; waiting < n; waiting++ {
 				s.publish(fmt.Sprint("m-", published), "")
 				published++
 			}
 			return gaveWay.Load()
 		})
+		if !hasGivenWay {
+			// Only quick messages get adaptive batches.
+			must.Get(0, other.Rollback())
+			s.Fatal(testrun.TimeLimit + "after a minute, no batch has given way")
+		}
+
 		s.awaitAcknowledged(published)
 		var units int
 		must.Get(0, db.QueryRowContext(s.Context(), "SELECT sum(units) FROM stock").Scan(&units))
