@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.27.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270108213741-b692374ffc10
+	github.com/yekbar-go/yekbar v0.0.0-20270109102527-bdf09fc96b34
 	gorm.io/gorm v1.31.2
 )
 

@@ -3,6 +3,6 @@ module github.com/yekbar-go/yekbar/protoyekbar
 go 1.27.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270108213741-b692374ffc10
+	github.com/yekbar-go/yekbar v0.0.0-20270109102527-bdf09fc96b34
 	google.golang.org/protobuf v1.36.12
 )

@@ -4,5 +4,5 @@ go 1.27.0
 
 require (
 	github.com/rabbitmq/amqp091-go v1.17.0
-	github.com/yekbar-go/yekbar v0.0.0-20270108213741-b692374ffc10
+	github.com/yekbar-go/yekbar v0.0.0-20270109102527-bdf09fc96b34
 )
