@@ -276,7 +276,7 @@ func (p *process) refusesAsTooLarge(it *item) (tooLarge bool) {
 	p.locked(func() {
 		tooLarge = it.large && (!p.calm() || time.Since(p.calmSince) < patience/10)
 		if tooLarge {
-			p.noteFault(0) // its line may fill the worker
+			p.noteFault(time.Minute) // its line may fill the worker until the next try, which comes within a minute
 		}
 	})
 	return tooLarge
