@@ -119,10 +119,8 @@ func (s *site) drain(each int) {
 	for range calls {
 		var ids []string
 		reads = append(reads, s.reads(func() {
-			hs, err := s.backend.TakeDue(s.Context(), consumer, limit, time.Hour)
-			must.Succeed(s, err)
 			keys := map[string]bool{}
-			for _, h := range hs {
+			for _, h := range s.takeAllDue() {
 				key := h.Message.OrderingKey
 				if !strings.HasPrefix(h.MessageID, "go-") || h.Ordered && (keys[key] || h.Position < last[key]) {
 					s.Errorf("TakeDue returned %s, which must wait", h.MessageID)
@@ -142,6 +140,21 @@ func (s *site) drain(each int) {
 	if slices.Sorted(slices.Values(reads))[calls/2] > mostReads {
 		s.Errorf("the calls of TakeDue read %d, want at most %d for most of them", reads, mostReads)
 	}
+}
+
+// takeAllDue calls TakeDue. A call that has passed blocked messages for 5 s returns what it has, and
+// the next one continues. On a busy machine, that happens even with the messages of a shape.
+func (s *site) takeAllDue() (taken []*yekbar.HeldMessage) {
+	for range calls {
+		began := time.Now()
+		hs, err := s.backend.TakeDue(s.Context(), consumer, limit-len(taken), time.Hour)
+		must.Succeed(s, err)
+		taken = append(taken, hs...)
+		if time.Since(began) < 5*time.Second {
+			break
+		}
+	}
+	return taken
 }
 
 // readKeys reads the held keys as a worker does.
