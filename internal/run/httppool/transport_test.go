@@ -169,6 +169,21 @@ func TestTheDefaultTransportIsFollowedAndNotTrustedAfterARest(t *testing.T) {
 	})
 }
 
+// A transport that may speak HTTP/2 registers that protocol for https. It still sends by itself.
+func TestSilentConnectionsOfHTTPSAreAvoidedToo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		host := memhost.Start(t, func(http.ResponseWriter, *http.Request) { wait.For(t.Context(), quickly) })
+		base := host.Transport(1)
+		base.Protocols.SetHTTP2(true)
+		base.DialTLSContext = base.DialContext // the host has no TLS
+
+		l := &lab{T: t, transport: withScheme{"https", httppool.Transport{Base: base}}}
+		l.want("failed requests at first", l.post(16, 0), 0)
+		host.Vanish(0)
+		l.want("failed requests", l.post(50, 600*time.Millisecond), 2)
+	})
+}
+
 // A copy of a transport lacks its registered protocols.
 func TestARegisteredProtocolKeepsItsRequests(t *testing.T) {
 	for _, scheme := range []string{"unix", "http", "https"} {
