@@ -142,8 +142,8 @@ func (s *site) drain(each int) {
 	}
 }
 
-// takeAllDue calls TakeDue. A call that has passed blocked messages for 5 s returns what it has, and
-// the next one continues. On a busy machine, that happens even with the messages of a shape.
+// takeAllDue repeats TakeDue until a call has finished its search. A call stops searching after 5 s,
+// and returns the messages found so far. On a busy machine, this test's tables can take that long.
 func (s *site) takeAllDue() (taken []*yekbar.HeldMessage) {
 	for range calls {
 		began := time.Now()
