@@ -33,7 +33,13 @@ type member struct {
 func (m *member) Unwrap() any { return m.Source }
 
 func (m *member) Close(ctx context.Context) error {
-	return errors.Join(m.Source.Close(ctx), m.lock.Close())
+	return errors.Join(m.Source.Close(ctx), unlock(m.lock))
+}
+
+// unlock frees a client ID at once. Closing the file is not enough: if another test is starting a
+// process, that process has a copy of the open file, and the lock lasts until its program runs.
+func unlock(lock *os.File) error {
+	return errors.Join(syscall.Flock(int(lock.Fd()), syscall.LOCK_UN), lock.Close())
 }
 
 // openURL opens a source with the first free client ID of the subscription. An
@@ -52,11 +58,42 @@ func openURL(ctx context.Context, url string) (broker.Source, error) {
 		}
 		s, err := mqttbroker.OpenSource(ctx, fmt.Sprintf("%s&client_id=%s-%d", url, name, n))
 		if err != nil {
-			return nil, errors.Join(err, lock.Close())
+			return nil, errors.Join(err, unlock(lock))
 		}
 		return &member{s, lock}, nil
 	}
 	return nil, errors.New("all client IDs are taken")
+}
+
+// If the next source took another client ID, the first one's session would stay in the group, and
+// would get every second message.
+func TestAClosedMemberFreesItsClientID(t *testing.T) {
+	t.Parallel()
+	s := prepare(t, servers.Mosquitto(t))
+	t.Cleanup(func() { closeInTime(t, s.Publisher) })
+
+	open := func() *member {
+		source, err := openURL(withTimeout(t), s.SourceURL)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return source.(*member)
+	}
+
+	// The copy stands for that of a child process.
+	first := open()
+	inherited, err := syscall.Dup(int(first.lock.Fd()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer syscall.Close(inherited)
+	closeInTime(t, first)
+
+	second := open()
+	defer closeInTime(t, second)
+	if got, want := second.lock.Name(), first.lock.Name(); got != want {
+		t.Errorf("the second source has the client ID of %s, want that of %s", got, want)
+	}
 }
 
 // TestProcesses runs the suite with processes that are killed.
