@@ -9,9 +9,8 @@ import (
 	"runtime/debug"
 	"strings"
 	"testing"
+	"testing/cryptotest"
 	"testing/synctest"
-
-	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 )
 
 var (
@@ -51,7 +50,6 @@ func Run(t *testing.T, n uint64, open func(links bool) *Database) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	if *exact {
 		debug.SetGCPercent(-1) // a collection would reorder goroutines
-		memtest.New()          // the first use of crypto/rand sets a timer
 	}
 	// A push.Publisher logs a hanging Send to the default logger. Such lines would look like failures.
 	defer slog.SetDefault(slog.Default())
@@ -62,6 +60,7 @@ func Run(t *testing.T, n uint64, open func(links bool) *Database) {
 	for seed, failures := *firstSeed, 0; seed < *firstSeed+n && failures < *maxFailures; seed++ {
 		if *exact {
 			runtime.GC()
+			cryptotest.SetGlobalRandom(t, seed) // IDs and tokens come from crypto/rand
 		}
 		w := newWorld(seed)
 		w.runInVirtualTime(t, open)
