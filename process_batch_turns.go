@@ -57,7 +57,7 @@ func (c *Consumer[Tx]) tryAdaptive(ctx context.Context, worker handling.Watcher,
 // tryFixed tries a batch whose size the caller has chosen. It runs beside other batches, and after
 // a deadlock once more, alone. For a while after a deadlock, batches run alone from the start.
 func (c *Consumer[Tx]) tryFixed(ctx context.Context, items []*item) error {
-	if c.turns.Join() {
+	if c.turns.Join(ctx, c.config.Timeout) {
 		err := c.apply(ctx, items)
 		deadlock := errors.Is(err, ErrTransient)
 		c.turns.Leave(deadlock)

@@ -17,15 +17,21 @@ type Turns struct {
 	mu         sync.Mutex
 	together   int           // batches that run at the same time
 	idle       chan struct{} // closed while together is 0
-	aloneLeft  int           // batches that still run alone before some run together again
-	aloneTotal int           // the value that aloneLeft had after the last deadlock
+	deadlockAt time.Time     // of the last deadlock
+	aloneFor   time.Duration // how long batches run alone after it
 }
 
-// After each deadlock, four times as many batches run alone as after the one
-// before. The number becomes smaller again with each batch that meets no deadlock.
 const (
-	minAlone = 16
-	maxAlone = 4096
+	// After each deadlock, batches run alone four times as long as after the one before. If many
+	// batches wait for each other, PostgreSQL ends one each second, so the longest time comes soon.
+	shortestAlone = time.Second
+	longestAlone  = time.Minute
+
+	// If batches have run together for rareAfter, a deadlock counts as the first.
+	rareAfter = 10 * time.Second
+
+	// Batches that fail within sameWithin have met the same deadlock. It counts once.
+	sameWithin = 200 * time.Millisecond
 )
 
 // New returns Turns that let batches run together until the first deadlock.
@@ -37,16 +43,21 @@ func New() Turns {
 
 // Join reports whether a batch may run at the same time as other batches. If it may, the caller must
 // call Leave afterwards. Otherwise the caller uses Alone.
-func (t *Turns) Join() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-
-	turnIsTaken := len(t.turn) > 0
-	if t.aloneLeft > 0 || turnIsTaken {
-		t.aloneLeft = max(0, t.aloneLeft-1)
+//
+// Join first waits for the batches that still take their turns, with the same limits as Alone. If
+// the batch took a turn behind them instead, their line would never end under load.
+func (t *Turns) Join(ctx context.Context, limit time.Duration) bool {
+	if t.mustRunAlone() {
 		return false
 	}
 
+	waiting, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	release := t.takeTurn(waiting)
+	defer release()
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	if t.together == 0 {
 		t.idle = make(chan struct{})
 	}
@@ -64,16 +75,17 @@ func (t *Turns) Leave(deadlock bool) {
 		close(t.idle)
 	}
 
-	if !deadlock {
-		t.aloneTotal /= 2
+	sinceLast := time.Since(t.deadlockAt)
+	if !deadlock || sinceLast < sameWithin {
 		return
 	}
 
-	// If batches already run alone, another batch has reported the same deadlock. It counts once.
-	if t.aloneLeft == 0 {
-		t.aloneTotal = min(max(4*t.aloneTotal, minAlone), maxAlone)
+	if sinceLast >= t.aloneFor+rareAfter {
+		t.aloneFor = shortestAlone
+	} else {
+		t.aloneFor = min(4*t.aloneFor, longestAlone)
 	}
-	t.aloneLeft = t.aloneTotal
+	t.deadlockAt = time.Now()
 }
 
 // Alone calls apply when no other batch runs. A handler may never return, so the wait ends after
@@ -81,13 +93,8 @@ func (t *Turns) Leave(deadlock bool) {
 func (t *Turns) Alone(ctx context.Context, limit time.Duration, apply func() error) error {
 	waiting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-
-	// While this batch has the turn, no further batch can join.
-	select {
-	case t.turn <- struct{}{}:
-		defer func() { <-t.turn }()
-	case <-waiting.Done():
-	}
+	release := t.takeTurn(waiting)
+	defer release()
 
 	// Batches that have joined earlier may still be running.
 	select {
@@ -95,6 +102,23 @@ func (t *Turns) Alone(ctx context.Context, limit time.Duration, apply func() err
 	case <-waiting.Done():
 	}
 	return apply()
+}
+
+// takeTurn waits for the turn, or until ctx ends. While a batch has the turn, no other one joins.
+func (t *Turns) takeTurn(ctx context.Context) (release func()) {
+	select {
+	case t.turn <- struct{}{}:
+		return func() { <-t.turn }
+	case <-ctx.Done():
+		return func() {}
+	}
+}
+
+// mustRunAlone reports whether the time for turns after the last deadlock still lasts.
+func (t *Turns) mustRunAlone() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return time.Since(t.deadlockAt) < t.aloneFor
 }
 
 // untilIdle returns a channel that is closed when no batches run together.
