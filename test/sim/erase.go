@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -91,6 +92,12 @@ func (w *world) erase() {
 			return
 		}
 		w.locked(func() {
+			// While Erase waited for a timer's lock, a handler may have set that timer again.
+			if discarded && it.is("t") {
+				it = cmp.Or(w.openTimer(t.MessageID), it)
+				it.mayBeErased = true
+			}
+
 			w.log("a person: erase %s", it.name)
 			if discarded && !force {
 				w.violate("erased", "%s was discarded without force", it.name)

@@ -112,6 +112,16 @@ func (w *world) noteTimerChange(by *item, key string, due time.Time) {
 	}
 }
 
+// openTimer returns the timer that is set for a key, or nil.
+func (w *world) openTimer(key string) *item {
+	for _, t := range w.sortedItems() {
+		if t.is("t") && t.key == key && t.done == 0 && !t.discarded {
+			return t
+		}
+	}
+	return nil
+}
+
 // checkFiring checks a timer whose handler has committed. derived is the ID that its first message
 // or effect would get. checkApplied checks that it fires once.
 func (w *world) checkFiring(t *item, derived string) {
