@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"strings"
@@ -198,8 +199,10 @@ func (b publisher) Publish(ctx context.Context, ms []*yekbar.Message) error {
 		return err
 	})
 	p.locked(func() {
+		// A destination that is down doesn't hang up.
+		mayBeOutage := (p.down("broker") || p.down("topic")) && !errors.Is(err, broker.ErrHungUp)
 		for _, id := range ids {
-			if err != nil && !p.down("broker") && !p.down("topic") {
+			if err != nil && !mayBeOutage {
 				p.about(id).failures++ // it may be the message that breaks its receiver
 			}
 		}
