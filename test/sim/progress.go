@@ -72,7 +72,7 @@ func (w *world) isFullWithoutIDs() bool {
 }
 
 // mustProgress reports whether an item is healthy, and waits neither for a person, nor for its
-// line, nor for a low rate limit.
+// line, nor for a low rate of effects.
 func (w *world) mustProgress(it *item) bool {
 	open := func(it *item) bool { return it.done == 0 && !it.discarded }
 	if !open(it) || it.kind != "" || it.large || it.twin != nil || it.spent || it.deadAs != "" || it.is("e") && w.rateIsLow() {
@@ -93,7 +93,8 @@ func (w *world) mustProgress(it *item) bool {
 }
 
 // rateIsLow reports whether the open effects may need a good part of recoveryTime for their turns.
-// Each may need one for a question, and one for its call.
+// Each may need one for a question, and one for its call. Besides the rate limit, the handlers
+// limit the turns, because each turn keeps one of them busy for about ten round trips.
 func (w *world) rateIsLow() bool {
 	turns := 0.0
 	for _, it := range w.items {
@@ -101,8 +102,12 @@ func (w *world) rateIsLow() bool {
 			turns += 2
 		}
 	}
-	rate := w.effect.Rate
-	return rate > 0 && (rate < 1 || turns/rate > recoveryTime.Seconds()/2)
+
+	rate := float64(w.worker.Concurrency) / (10 * w.latency.Seconds())
+	if w.effect.Rate > 0 {
+		rate = min(rate, w.effect.Rate)
+	}
+	return rate < 1 || turns/rate > recoveryTime.Seconds()/2
 }
 
 // keepsKeys reports whether items like this one wait for others of their key.
