@@ -95,6 +95,11 @@ func (p *process) refusedRightly(err error) bool {
 		p.occurred("refused: " + m.name)
 		return true
 	}
+
+	// If a rename gives the name back during the checks, only their first finding is left.
+	if m.name == anOldBinary && !m.visible() && strings.Contains(err.Error(), "seems to replace") {
+		return true
+	}
 	return p.makesOtherKeys() && (isGap(err) || strings.Contains(err.Error(), "--identity") || strings.Contains(err.Error(), "already reads"))
 }
 
@@ -148,12 +153,14 @@ func (w *world) hasLastingClaim() bool {
 		slices.ContainsFunc(w.sortedItems(), func(it *item) bool { return it.is("m") && it.done > 0 })
 }
 
+const anOldBinary = "an old binary"
+
 func (w *world) oldBinary(of role) *mistake {
 	r, renames := w.releases[0], w.renames
 	if r.name[of], r.renamed[of] = w.memory.former[of], false; r.name[of] == "" {
 		return nil
 	}
-	return &mistake{"an old binary", r, of, "was renamed", func() bool { return w.renames == renames }}
+	return &mistake{anOldBinary, r, of, "was renamed", func() bool { return w.renames == renames }}
 }
 
 func (w *world) secondConsumer() *mistake {
