@@ -160,6 +160,9 @@ func (p *process) checkHeld(it *item, h *yekbar.HeldMessage) {
 		if it.deadAs != "" && it.deadAs != yekbar.ReasonAttempts && it.deadAs != yekbar.ReasonPermanent && !it.is("e") && it.done == 0 && !it.inVain {
 			p.violate("revived", "%s was parked again, although it was dead as %s", it.name, it.deadAs)
 		}
+		if it.deadAs != "" {
+			it.revivedAt = time.Now()
+		}
 		if !it.inVain { // other copies of a conflict are still dead
 			it.deadAs = ""
 		}

@@ -161,8 +161,10 @@ func (w *world) checkCaughtUp(t *item) {
 			continue
 		}
 
-		// A dead letter that a person has touched is parked again, perhaps since the timer was let go.
-		isParked := m.held && m.deadAs == "" && !m.replayed && !m.excused
+		// A dead letter may have been parked again since the timer was let go: by a person, or by a
+		// consumer that has paused itself.
+		wasDead := m.replayed || m.excused || m.revivedAt.After(t.due)
+		isParked := m.held && m.deadAs == "" && !wasDead
 		switch {
 		case !m.held:
 			w.violate("overtaking timer", "%s has fired, although %s is still in the broker", t.name, m.name)

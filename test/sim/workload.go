@@ -64,6 +64,7 @@ type state struct {
 	discarded bool
 	erased    bool // or expired, before it was applied
 	corrected bool
+	revivedAt time.Time       // when a worker has last parked it, although it was dead
 	inVain    bool            // it was replayed as a conflict, so it may be parked before it dies again
 	plannedAs string          // the name under which an effect waits; two names have no common order
 	answer    string          // to a request
