@@ -32,10 +32,10 @@ func (s *lockingStore) Attempt(ctx context.Context, cs []yekbar.Claim, fn func(c
 	s.running.Add(1)
 	defer s.running.Add(-1)
 
-	time.Sleep(busyBatch)
+	<-time.After(busyBatch)
 	if s.deadlocks(s.running.Load()) {
 		s.detector <- struct{}{}
-		time.Sleep(time.Second)
+		<-time.After(time.Second)
 		<-s.detector
 		return nil, fmt.Errorf("%w: deadlock", yekbar.ErrTransient)
 	}
@@ -112,7 +112,7 @@ func TestTurnsEndWhileTheConsumerIsIdle(t *testing.T) {
 		c := newBusyConsumer(t, func(int64) bool { return !happened.Swap(true) })
 		c.speed(busyBatch)
 
-		time.Sleep(time.Minute)
+		<-time.After(time.Minute)
 		if got, want := c.speed(time.Second), 0.9*busyClients; got < want {
 			t.Errorf("a minute later, batches have %.1f times the speed of turns, want %.1f", got, want)
 		}

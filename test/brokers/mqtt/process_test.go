@@ -86,7 +86,7 @@ func TestAClosedMemberFreesItsClientID(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer syscall.Close(inherited)
+	defer os.NewFile(uintptr(inherited), "inherited").Close()
 	closeInTime(t, first)
 
 	second := open()
