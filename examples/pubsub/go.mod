@@ -5,7 +5,7 @@ go 1.27.0
 
 require (
 	cloud.google.com/go/pubsub/v2 v2.10.0
-	github.com/yekbar-go/yekbar v0.0.0-20270109150021-eac266ff1b22
+	github.com/yekbar-go/yekbar v0.0.0-20270109185545-9dafd0dac064
 	google.golang.org/api v0.319.0
 	google.golang.org/grpc v1.86.0
 )
