@@ -11,8 +11,8 @@ import (
 
 // A fingerprint compares payloads. But two messages can have the same ID and payload, and differ
 // only in their type or origin: "placed" and "cancelled" of one order. So a claim also has an
-// envelope, which compares those two. It has a column of its own, because workers of release
-// 62827012 would stop comparing payloads if the fingerprint changed.
+// envelope, which compares those two. It has a column of its own, because the form of stored
+// fingerprints must never change. Claims from before schema version 12 have no envelope.
 
 // An envelope has short hashes. 0 means that the message lacks the value, and a missing value
 // conflicts with none.

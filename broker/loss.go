@@ -48,7 +48,4 @@ type LossWatch struct {
 	// keep a part of it. Such a source has no method LossBookmark. now is the database's time,
 	// and change may be called more than once. A worker always sets it.
 	Change func(ctx context.Context, change func(bookmark string, now time.Time) string) error
-	// Registered is the Capabilities.Subscription under which the database knows the consumer.
-	// With MQTT, it may have another client ID or group than the source.
-	Registered string
 }

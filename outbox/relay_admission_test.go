@@ -20,8 +20,6 @@ import (
 	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/records/destinations"
-	"github.com/yekbar-go/yekbar/internal/records/minutes"
-	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/memstore"
@@ -441,46 +439,4 @@ func TestAPublisherThatOpensLateIsCompared(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestTheFirstStartBesideARelayOfTheRelease(t *testing.T) {
-	// The release writes this for the address "a", and for no main destination.
-	const setup = `{"name":"old","routes":[{"pattern":"orders.>","to":["ca978112"]},{"to":["nowhere"]}]}`
-
-	for name, c := range map[string]struct {
-		address string
-		state   string
-		refused bool
-	}{
-		"the same destination":    {"a", minutes.Running, false},
-		"another destination":     {"b", minutes.Running, true},
-		"the old relay has ended": {"b", minutes.Stopped, false},
-	} {
-		inLab(t, name, func(l *lab) {
-			now := time.Now()
-			must.Succeed(l.t, l.store.SaveMinutes(l.t.Context(), []storage.WorkerMinute{
-				{Width: time.Minute, Minute: now, SeenAt: now, Worker: "old", Kind: minutes.Relay, State: c.state, Setup: setup},
-			}))
-
-			err := l.deploy(shop(nil, route("orders.>", at(c.address)))).stop()
-			if errors.Is(err, outbox.ErrOtherDestination) != c.refused {
-				l.t.Errorf("Run returned %v", err)
-			}
-		})
-	}
-}
-
-// A withoutFigures is a store whose user may not read the table worker_minutes.
-type withoutFigures struct{ *memtest.Store }
-
-func (withoutFigures) LastMinutes(context.Context, time.Duration, time.Time) ([]storage.WorkerMinute, error) {
-	return nil, errors.New("permission denied")
-}
-
-func TestTheFirstStartNeedsNoRightToTheFigures(t *testing.T) {
-	inLab(t, "", func(l *lab) {
-		to := at("a")
-		l.startOver(withoutFigures{l.store}, shop(to))
-		l.wantAllAt(to)
-	})
 }

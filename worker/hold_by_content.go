@@ -71,8 +71,8 @@ func (w *Worker) isHeldByContent(ctx context.Context, j *job, h *yekbar.HeldMess
 	return known, nil
 }
 
-// isHeldByBytes looks for the message under its raw bytes alone, which is the ID that the release
-// 62827012 uses. If it is there, isHeldByBytes sets h.MessageID to that ID.
+// isHeldByBytes looks for the message under its raw bytes alone, which is the ID of dead letters
+// from before schema version 12. If it is there, isHeldByBytes sets h.MessageID to that ID.
 func (w *Worker) isHeldByBytes(ctx context.Context, h *yekbar.HeldMessage, mayBeNew bool) (known bool, err error) {
 	id := messageids.Held(h.Raw)
 	if claimed, err := w.claims.Has(ctx, id); !claimed {

@@ -174,7 +174,7 @@ func (s *overtakenHold) Hold(ctx context.Context, h *yekbar.HeldMessage, version
 	return s.Store.Hold(ctx, h, version)
 }
 
-// The release 62827012 stores a message without a place under its bytes alone.
+// Before schema version 12, a message without a place was stored under its bytes alone.
 func TestDeadLettersUnderTheirBytesAlone(t *testing.T) {
 	for _, c := range []struct {
 		name                string

@@ -27,8 +27,7 @@ import (
 //  3. When the handler's transaction has ended, the worker ends the stand-in. If the message has a
 //     claim, the stand-in is deleted. Otherwise it becomes the parked message, under its own ID.
 //
-// After a crash, another worker finds the stand-in when it is due, and does step 3. A worker of an
-// earlier release applies it instead, which is safe too: see yekbar.Consumer.ProcessHeld.
+// After a crash, another worker finds the stand-in when it is due, and does step 3.
 
 const (
 	// standInAfter is how long a handler runs before its message may get a stand-in.

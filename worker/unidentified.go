@@ -8,9 +8,8 @@ import (
 )
 
 // A delivery may have no ID yet, because yekbar.Config.ID has asked for a retry, or because a
-// function of that Config has panicked. The worker tries such a delivery again, but never parks it.
-// It would have to be parked under a made-up ID, and workers of the last release apply
-// such a message without asking for its real ID.
+// function of that Config has panicked. The worker tries such a delivery again, but never parks it,
+// because that would need a made-up ID.
 
 // identityFailure returns the error if a function of the user has failed while storedClaim asked
 // for the job's ID. The next call of that function may succeed.

@@ -74,7 +74,7 @@ func (s *Source) WatchLosses(ctx context.Context, given broker.LossWatch) error 
 
 	w := &watch{LossWatch: given, turn: make(chan struct{}, 1), watchedAt: time.Now()}
 	own := earlier.Sessions[s.config.ClientID]
-	w.leftovers = s.config.leftovers(own, given.Registered)
+	w.leftovers = s.config.leftovers(own)
 	w.probes.planted = own.Probed && s.config.Group != ""
 	if _, _, err := s.checkIn(ctx, w); err != nil {
 		return err

@@ -33,18 +33,9 @@ func (s *Source) unsubscribeFormer(ctx context.Context, client *autopaho.Connect
 	s.logEnded(ctx, ended, err)
 }
 
-// leftovers returns the subscriptions that the session has from an earlier start. registered is
-// broker.LossWatch.Registered.
-func (c *SourceConfig) leftovers(earlier entry, registered string) []string {
+// leftovers returns the subscriptions that the session has from an earlier start.
+func (c *SourceConfig) leftovers(earlier entry) []string {
 	all := slices.Concat(earlier.Leftovers, subscriptions(earlier.Group, earlier.Filters))
-
-	// The release 62827012 keeps no roster, but has registered its group. A client ID in that place
-	// does no harm.
-	if words := strings.Split(registered, " "); earlier.State == "" && len(words) > 2 {
-		if reader := words[1]; reader != c.ClientID && !strings.ContainsAny(reader, "/+#") {
-			all = append(all, subscriptions(reader, c.Filters)...)
-		}
-	}
 	return slices.DeleteFunc(all, func(f string) bool { return slices.Contains(c.subscriptions(), f) })
 }
 

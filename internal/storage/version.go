@@ -20,7 +20,7 @@ const (
 )
 
 // ContentVersion returns the value for h.Version. A lease doesn't change it, and neither does
-// MakeDue. It is made from the content, because workers of release 62827012 raise no version number.
+// MakeDue. It is made from the content, because the table has no version number.
 func ContentVersion(h *yekbar.HeldMessage) yekbar.Version {
 	// plannedVersion in pgxstore computes the same in SQL.
 	sum := sha256.New()

@@ -211,15 +211,11 @@ func TestACopyAdvisesNoResumeDuringAnAlarm(t *testing.T) {
 	})
 }
 
-// An effect has no pause just after the alarm, or if an earlier release has resumed it.
+// An effect has no pause just after the alarm, or if its worker was killed before it stored the pause.
 func TestAnAlarmHoldsAnEffectWithoutAPause(t *testing.T) {
-	raise := func(s *site) {
+	onSite(t, "and pauses it", func(s *site) {
 		deploying(release{})(s)
 		must.Succeed(s, recovery.RaiseAlarm(s.Context(), s.store, "stock"))
-	}
-
-	onSite(t, "and pauses it for the workers of earlier releases", func(s *site) {
-		raise(s)
 		s.order(2)
 		s.pass(time.Hour)
 		if by, _, err := s.store.Paused(s.Context(), "charge"); by != settings.Alarm() || s.allCharges() != 3 {
@@ -232,26 +228,10 @@ func TestAnAlarmHoldsAnEffectWithoutAPause(t *testing.T) {
 		s.takeLogs()
 		s.wantAllWell()
 	})
-
-	// The program of an earlier release writes only its own entry.
-	for name, end := range map[string]func(*site) error{
-		"--nothing-restored": func(s *site) error { return recovery.RecordNothingRestored(s.Context(), s.store, nil, ada) },
-		"--finish": func(s *site) error {
-			return recovery.Recover.Write(s.Context(), s.store, recovery.State{Stage: recovery.Finished}, ada)
-		},
-	} {
-		onSite(t, "until an earlier release runs recover "+name, func(s *site) {
-			raise(s)
-			must.Succeed(s, end(s))
-			s.order(1)
-			s.pass(moment)
-			s.takeLogs()
-			s.wantAllWell()
-		})
-	}
 }
 
-func TestAnAlarmOfAnEarlierReleaseHoldsOnlyEffectsThatAreStillPaused(t *testing.T) {
+// Before schema version 12, workers stored an alarm only in the settings.
+func TestAnAlarmInTheSettingsHoldsOnlyEffectsThatAreStillPaused(t *testing.T) {
 	pause := func(by yekbar.Actor, paused bool) func(*site) {
 		return func(s *site) {
 			must.Succeed(s, s.store.SetPaused(s.Context(), "charge", paused, by))
@@ -275,7 +255,7 @@ func TestAnAlarmOfAnEarlierReleaseHoldsOnlyEffectsThatAreStillPaused(t *testing.
 		onSite(t, name, func(s *site) {
 			steps(deploying(release{}), (*site).stopAll, c.before)(s)
 
-			// The alarm is stored last, because only the earlier release could resume during it.
+			// The alarm is stored last, because today no effect can be resumed during it.
 			lostAt := time.Now()
 			steps(waiting(time.Second), c.after, waiting(eightDays))(s)
 			must.Succeed(s, s.store.ChangeSettings(s.Context(), "stock", func(c *settings.Settings, _ time.Time) { c.LostAt = lostAt }))

@@ -48,7 +48,7 @@ func TestHarmlessChangesNeedNoStep(t *testing.T) {
 			s.pass(moment)
 			s.start(s.current)
 		}},
-		"a new consumer beside a program of the last release": {change: func(s *site) {
+		"a new consumer beside a program without a name": {change: func(s *site) {
 			s.changeSettings("stock", func(stored *settings.Settings) { stored.Program = "" })
 			s.start(mailer("mails"))
 		}},

@@ -106,7 +106,7 @@ func TestAdviceAboutRenames(t *testing.T) {
 			ways: ways{"FormerNames": nameFormer},
 		},
 		{
-			name: "a new name right after an upgrade from the last release",
+			name: "a new name after a program without a name",
 			says: looksRenamed,
 			in:   refusal,
 			cause: func(s *site) {

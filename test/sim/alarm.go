@@ -181,7 +181,7 @@ func (w *world) openAlarm() string {
 		return alarm.FoundBy
 	}
 
-	// Earlier releases read only the settings.
+	// An alarm that is left in the settings would hold the effects that a person has paused.
 	all, _, err := w.orders.db.ReadSettings(background)
 	for _, name := range slices.Sorted(maps.Keys(must.Get(all, err))) {
 		if s := all[name]; !s.LostAt.IsZero() && s.RecoveredAt.IsZero() {

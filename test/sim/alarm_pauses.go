@@ -42,7 +42,7 @@ func (w *world) meddleDuringAlarm() {
 		w.pause(10 * time.Second)
 		w.locked(func() {
 			if w.alarmed && !w.pausing {
-				pick(w.random, w.pauseEffect, w.tryToResumeEffect, w.resumeAsEarlierRelease)()
+				pick(w.random, w.pauseEffect, w.tryToResumeEffect, w.dropPauseOfEffect)()
 			}
 		})
 	}
@@ -117,15 +117,15 @@ func (w *world) tryToResumeEffect() {
 	}
 }
 
-// resumeAsEarlierRelease ends the effect's pause, like a program that doesn't know the alarm. For
-// that moment it gives the effect another subscription, so that the store allows it.
-func (w *world) resumeAsEarlierRelease() {
+// dropPauseOfEffect ends the effect's pause, so that only the alarm holds it. For that moment it gives
+// the effect another subscription, so that the store allows it.
+func (w *world) dropPauseOfEffect() {
 	name, ok := w.changeableEffect()
 	if !ok {
 		return
 	}
 
-	w.log("*** an earlier release resumes %s", name)
+	w.log("*** %s loses its pause", name)
 	db := w.orders.db
 	must.Get(0, db.ConfirmSubscription(background, name, "no effect", person))
 	must.Get(0, db.SetPaused(background, name, false, person))

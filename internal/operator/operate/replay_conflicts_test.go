@@ -14,7 +14,6 @@ import (
 	"github.com/yekbar-go/yekbar/effect"
 	"github.com/yekbar-go/yekbar/internal/probe/memtest"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/internal/records/minutes"
 	"github.com/yekbar-go/yekbar/internal/run/messageids"
 	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/storage"
@@ -179,25 +178,6 @@ func TestConflictsAreReplayedTogether(t *testing.T) {
 				l.Errorf("left out: %v", left)
 			}
 			l.want("ab", 1)
-		},
-		"a worker of an earlier release runs": func(l *meterLab) {
-			l.send("B 1 c")
-			now := must.Get(l.op.Now(l.Context()))
-			must.Succeed(l, l.store.SaveMinutes(l.Context(), []storage.WorkerMinute{{
-				Width: minutes.Wide, Minute: now.Truncate(minutes.Wide), Consumer: "meter", Worker: "old", Host: "web-7",
-				State: minutes.Running, StartedAt: now, StateAt: now, SeenAt: now,
-			}}))
-
-			_, err := l.op.PlanReplay(l.Context(), Choice{Consumer: "meter", All: true, HeldAs: yekbar.ReasonConflict}, ReplayOptions{})
-			if err == nil || !strings.Contains(err.Error(), `"web-7" runs an earlier release`) {
-				l.Fatalf("got %v, want a refusal", err)
-			}
-
-			// When it has stopped, the replay is allowed.
-			wait.For(l.Context(), 10*time.Minute)
-			l.useID(byBoth)
-			l.replayCause()
-			l.want("abc", 0)
 		},
 	} {
 		t.Run(name, func(t *testing.T) { withRestartedMeter(t, test) })

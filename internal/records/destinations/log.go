@@ -31,11 +31,6 @@ func Admit(ctx context.Context, store storage.Backend, relay Relay) (Decision, e
 		}
 
 		d := judge(recorded, relay)
-		if newest == 0 {
-			if d, err = judgeByFigures(ctx, store, relay); err != nil {
-				return Decision{}, err
-			}
-		}
 		if d.Verdict == Refused {
 			d.Refusal, err = storeRefusal(ctx, store, d)
 			return d, err

@@ -30,8 +30,7 @@ type Route struct {
 	Unopened bool `json:"-"`
 }
 
-// Hash returns addresses in the form in which they are stored. Relays of release 62827012 use the
-// same hash in their figures.
+// Hash returns addresses in the form in which they are stored. That form must never change.
 func Hash(addresses []string) (hashes []string) {
 	for _, address := range addresses {
 		sum := sha256.Sum256([]byte(address))

@@ -34,8 +34,6 @@ type Setup struct {
 	Shared map[string]string `json:"shared,omitempty"`
 	// Name is that of a relay.
 	Name string `json:"name,omitempty"`
-	// Routes are written only by relays of release 62827012. The last is for all other topics.
-	Routes []Route `json:"routes,omitempty"`
 	// SlowTenants is for operators. Peers don't compare it.
 	SlowTenants Tenants `json:"slow_tenants,omitzero"`
 	// MostlyIdle says that the worker has had no message for most of the last seconds.
@@ -46,26 +44,17 @@ type Setup struct {
 	HandledUntil time.Time `json:"handled_until,omitzero"`
 	// ScalesToZero is worker.Config.ScalesToZero.
 	ScalesToZero bool `json:"scales_to_zero,omitempty"`
-	// ChecksConflicts says that the worker applies a conflict of a bulk replay only under a new ID.
-	// Workers of release 62827012 apply every replayed conflict.
-	ChecksConflicts bool `json:"checks_conflicts,omitempty"`
 	// Process is the ID of the owner's process. A reader on that host can see whether it still runs.
 	Process int `json:"process,omitempty"`
 }
 
 // SetupOf returns the Setup of a row.
 func SetupOf(row storage.WorkerMinute) (s Setup) {
-	_ = json.Unmarshal([]byte(row.Setup), &s) // earlier releases write none
+	_ = json.Unmarshal([]byte(row.Setup), &s) // rows from before schema version 9 have none
 	return s
 }
 
-// A Route has the hashed addresses to which a relay sends matching topics; none: unknown.
-type Route struct {
-	Pattern string   `json:"pattern,omitempty"`
-	To      []string `json:"to,omitempty"`
-}
-
-// A Peer is what Config.Compare knows of an owner. The Setup of an earlier release is empty.
+// A Peer is what Config.Compare knows of an owner.
 type Peer struct {
 	Setup
 	Stopped bool // it has ended since the last review

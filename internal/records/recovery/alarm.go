@@ -15,9 +15,9 @@ import (
 // A worker raises the alarm when it finds that the database has lost claims. The database has then
 // also forgotten calls, so no call may begin until a person has run yekbar recover.
 //
-// The alarm is a [State] in the audit log. It belongs to no consumer, so no rename, no pause and no
-// worker of an earlier release can change it. The stores obey it in BeginCall and in SetPaused.
-// The effects are paused as well, because workers of earlier releases know only pauses.
+// The alarm is a [State] in the audit log. It belongs to no consumer, so no rename and no pause can
+// change it. The stores obey it in BeginCall and in SetPaused. The effects are paused as well, so
+// that their workers take no calls, and say why in Health.
 
 // alarmSubject has the stages Begun and Finished. Names has the consumer that found the loss.
 const alarmSubject Subject = audit.Alarm
@@ -27,7 +27,7 @@ type Alarm struct {
 	FoundBy string // a consumer
 	FoundAt time.Time
 
-	state       State    // not open if an earlier release has raised the alarm
+	state       State    // not open if only the settings have the alarm
 	stillPaused []string // the effects that such an alarm holds
 }
 
@@ -55,18 +55,30 @@ func ReadAlarm(ctx context.Context, store storage.Backend) (*Alarm, error) {
 // AlarmWith is ReadAlarm for a caller that has read the settings. If the audit log can't be read,
 // it returns the error together with any alarm that the settings show.
 func AlarmWith(ctx context.Context, store storage.Backend, all map[string]settings.Settings, now time.Time) (*Alarm, error) {
-	s, err := readAlarmState(ctx, store)
+	s, err := alarmSubject.Read(ctx, store)
 	if err == nil && s.Open() {
-		return &Alarm{FoundBy: s.foundBy(), FoundAt: s.Began, state: s.State}, nil
+		return alarmOf(s), nil
 	}
 
-	earlier, earlierErr := earlierAlarm(ctx, store, all, now)
-	return earlier, errors.Join(err, earlierErr)
+	alarm, settingsErr := alarmInSettings(ctx, store, all, now)
+	return alarm, errors.Join(err, settingsErr)
+}
+
+// alarmOf returns the alarm of an open state. The first entry of an alarm has no Began.
+func alarmOf(s State) *Alarm {
+	a := &Alarm{FoundAt: s.Began, state: s}
+	if a.FoundAt.IsZero() {
+		a.FoundAt = s.Entry.At
+	}
+	if len(s.Names) > 0 {
+		a.FoundBy = s.Names[0]
+	}
+	return a
 }
 
 // RaiseAlarm stores the alarm, unless it already holds all effects. It pauses no effect.
 func RaiseAlarm(ctx context.Context, store storage.Backend, foundBy string) error {
-	s, err := readAlarmState(ctx, store)
+	s, err := alarmSubject.Read(ctx, store)
 	if err != nil || s.Open() && len(s.Marked) == 0 {
 		return err
 	}
@@ -90,15 +102,9 @@ func EndAlarm(ctx context.Context, store storage.Backend, by yekbar.Actor) error
 // JoinAlarm pauses an effect that the alarm holds. It leaves the pause of a person or of a recovery
 // as it is. A worker calls it at its start, and when the store refuses a call.
 func JoinAlarm(ctx context.Context, store storage.Backend, effect string) error {
-	s, err := readAlarmState(ctx, store)
-	switch {
-	case err != nil:
+	s, err := alarmSubject.Read(ctx, store)
+	if err != nil || !s.Holds(effect) {
 		return err
-	case s.endedBy != nil:
-		// BeginCall reads only the alarm's own entry, so that entry must end too.
-		return EndAlarm(ctx, store, *s.endedBy)
-	case !s.Holds(effect):
-		return nil
 	}
 
 	pausedBy, wasPaused, err := store.Paused(ctx, effect)
@@ -110,7 +116,7 @@ func JoinAlarm(ctx context.Context, store storage.Backend, effect string) error 
 	}
 
 	// The alarm may have ended before this pause was written. Nobody else would end the pause.
-	s, err = readAlarmState(ctx, store)
+	s, err = alarmSubject.Read(ctx, store)
 	if err != nil || s.Holds(effect) {
 		return err
 	}

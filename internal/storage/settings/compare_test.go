@@ -102,7 +102,7 @@ func TestOtherClaimKeysAreRefused(t *testing.T) {
 	})
 }
 
-// The release 62827012 has stored only whether Config.ID is set.
+// Settings from before schema version 12 say only whether Config.ID is set.
 func TestSettingsWithoutThePlaceOfTheID(t *testing.T) {
 	bySeq := identified(yekbar.FromJSON("charger", "seq").ID)
 	for name, c := range map[string]struct {

@@ -56,7 +56,6 @@ func Recovered(ctx context.Context, store Store) error {
 	for _, name := range WithOpenAlarm(all) {
 		err := store.ChangeSettings(ctx, name, func(s *Settings, now time.Time) {
 			s.RecoveredAt = now
-			s.LostAfter = ""
 			s.Gap = Gap{}
 		})
 		if err != nil {

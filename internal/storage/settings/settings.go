@@ -29,7 +29,7 @@ type Settings struct {
 	ConfirmedAt time.Time `json:"confirmed_at,omitzero"`
 	// SwitchedAt is when a worker last started with other claim keys than the worker before it.
 	SwitchedAt time.Time `json:"switched_at,omitzero"`
-	// Program is the main package of the last worker that has started. A worker of 62827012 drops it.
+	// Program is the main package of the last worker that has started.
 	Program string `json:"program,omitempty"`
 	// Import describes imported claims, until a message has agreed with them.
 	Import Import `json:"import,omitzero"`
@@ -55,13 +55,11 @@ type Settings struct {
 	// Wrapped says that the messages pass a user's wrapper of the source, which may change their IDs.
 	Wrapped bool `json:"wrapped,omitempty"`
 
-	// Bookmark is that of broker.LossWatch. A worker of an earlier release drops it when it starts.
+	// Bookmark is that of broker.LossWatch.
 	Bookmark string `json:"bookmark,omitempty"`
 
-	// LostAt is when a worker found that the database had lost claims. Only workers of earlier
-	// releases set LostAfter, a hash by which they recognise the same loss after a restart.
+	// LostAt is when a worker found that the database had lost claims.
 	LostAt      time.Time `json:"lost_at,omitzero"`
-	LostAfter   string    `json:"lost_after,omitempty"`
 	RecoveredAt time.Time `json:"recovered_at,omitzero"`
 
 	// Gap has stopped a worker. It stays until a worker starts, or a person accepts or rewinds it.
@@ -97,7 +95,7 @@ type Config struct {
 	Retention time.Duration `json:"retention,omitempty"` // may be yekbar.KeepForever
 
 	// IDFrom is the text of yekbar.IDFunc.String, and ByOrigin tells ScopeOrigin from the other
-	// kinds of OwnScope. A worker of 62827012 drops both.
+	// kinds of OwnScope. Settings from before schema version 12 have neither.
 	IDFrom   string `json:"id_from,omitempty"`
 	ByOrigin bool   `json:"by_origin,omitempty"`
 }

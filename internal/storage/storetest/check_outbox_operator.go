@@ -58,7 +58,7 @@ func outboxDeadRows[Tx any](e *env[Tx]) {
 	}
 }
 
-// Such rows come from relays with GoOn, and from those of release 62827012.
+// Such rows come from relays with GoOn, and from before schema version 12.
 func outboxPassedDeadRow[Tx any](e *env[Tx]) {
 	q := e.backend.OutboxQueue()
 	e.mail("m-1", letter("passed", "a"), letter("holds", "a"), letter("behind", "a"))

@@ -12,7 +12,6 @@ import (
 	"github.com/yekbar-go/yekbar/broker"
 	"github.com/yekbar-go/yekbar/broker/mqttbroker"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
-	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/test/harness/await"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
 )
@@ -179,29 +178,6 @@ func TestARenameIsRefusedInEachReplica(t *testing.T) {
 		if _, err := f.tryToStart(number); !strings.Contains(fmt.Sprint(err), "seems to replace") {
 			t.Errorf("the start of replica %d returned %v, want a refusal", number, err)
 		}
-	}
-}
-
-// The release 62827012 keeps no roster, and has registered its group.
-func TestAGroupOfTheReleaseEndsWithoutAStep(t *testing.T) {
-	t.Parallel()
-	f := newFleet(t, servers.Mosquitto(t))
-	earlier := must.Get(mqttbroker.OpenSource(withTimeout(t), f.url(1)+"&group=inventory"))
-	registration := storage.Registration{Consumer: f.consumer, Subscription: earlier.Capabilities().Subscription}
-	must.Succeed(t, f.store.Register(t.Context(), registration))
-	closeInTime(t, earlier)
-	f.send(5)
-
-	r := f.start(1)
-	f.send(5)
-	f.wantEachOnce()
-	if got := r.Stats().Received; got != 10 {
-		t.Errorf("the worker has received %d messages, want no copies from the group", got)
-	}
-	f.wantHealthy(1)
-
-	if err := f.store.Register(t.Context(), registration); err != nil {
-		t.Errorf("a worker of the release no longer starts: %v", err)
 	}
 }
 

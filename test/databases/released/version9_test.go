@@ -25,7 +25,6 @@ var (
 		Queues:      []string{"1f", "2e"},
 		QueuesAt:    minute,
 		LostAt:      minute,
-		LostAfter:   "3d",
 		RecoveredAt: minute,
 	}
 	storedWarnings = []yekbar.Warning{{Text: "it's slow", Mend: "add\na worker"}}

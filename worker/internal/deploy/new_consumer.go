@@ -132,8 +132,8 @@ func (c *Checks) isOfThisProgram(ctx context.Context, other yekbar.ConsumerStatu
 		return stored == program.Main(), nil
 	}
 
-	// The program is unknown, as with a worker of 62827012. If such a worker runs, it most likely
-	// belongs to another service.
+	// The program is unknown, as after go build main.go. If its worker runs, it most likely belongs
+	// to another service.
 	signs, err := c.readSignsOfLife(ctx)
 	return signs.livenessOf(other) < seenLately, err
 }

@@ -77,19 +77,18 @@ func TestAWorkerThatSlowsDownLeavesItsKeysToASecondProcess(t *testing.T) {
 	})
 }
 
-// A process of release 62827012 warns after 15 minutes if a peer has another value under one of its
-// names. This release does the same, so one comparison covers both.
+// A process of the release warns after 15 minutes if a peer has another value under one of its
+// names. Today's processes do the same, so one comparison covers both.
 func TestTheDefaultsAgreeWithThoseOfTheRelease(t *testing.T) {
 	for name, c := range map[string]struct {
 		part     part
 		released map[string]string
 	}{
-		"a worker":           {aWorker(worker.Config{}), map[string]string{"Order": "unordered", "HoldKey": "off"}},
-		"a worker with GoOn": {aWorker(worker.Config{DeadKeys: worker.GoOn}), map[string]string{"Order": "unordered", "HoldKey": "off"}},
-		"a single process":   {single, map[string]string{"Order": "by key", "HoldKey": "off"}},
-		"an effect":          {anEffect(0), map[string]string{"Order": "by key", "HoldKey": "off"}},
-		"a relay":            {aRelay(""), map[string]string{"HoldDead": "false"}},
-		"a relay that held":  {aRelay(""), map[string]string{"HoldDead": "true"}},
+		"a worker":           {aWorker(worker.Config{}), map[string]string{"Order": "unordered", "GoOn": "off"}},
+		"a worker with GoOn": {aWorker(worker.Config{DeadKeys: worker.GoOn}), map[string]string{"Order": "unordered", "GoOn": "on"}},
+		"a single process":   {single, map[string]string{"Order": "by key", "GoOn": "off"}},
+		"an effect":          {anEffect(0), map[string]string{"Order": "by key", "GoOn": "off"}},
+		"a relay":            {aRelay(""), map[string]string{"GoOn": "false"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inLab(t, func(l *lab) {
