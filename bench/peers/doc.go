@@ -5,7 +5,7 @@
 //	make bench-peers
 //	make bench-peers BENCHFLAGS="--kills 10"
 //	make bench-pairs BENCHFLAGS="--only hand-written,yekbar"
-//	make bench-pairs BENCHFLAGS="--only yekbar --against 62827012"
+//	make bench-pairs BENCHFLAGS="--only yekbar --against 298aeb04"
 //	make bench-timers
 //
 // For each message a contestant records that it was handled, changes rows,

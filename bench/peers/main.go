@@ -157,7 +157,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 		return err
 	})
 	flags.StringVar(&only, "only", "", "comma-separated `names` of contestants")
-	flags.StringVar(&o.against, "against", "", "add Yekbar's contestants as this `commit` has them, 62827012 or later; it needs git and a clone")
+	flags.StringVar(&o.against, "against", "", "add Yekbar's contestants as this `commit` has them, 298aeb04 or later; it needs git and a clone")
 	flags.StringVar(&work, "work", workloads[0].name, "comma-separated `names` of workloads")
 	flags.StringVar(&latencies, "latency", "0", "comma-separated `times` that a proxy adds to each round trip to PostgreSQL, such as 0,1ms; 0: no proxy")
 	flags.Func("from", "comma-separated `files` with the output of --json, to show instead of measuring", func(files string) error {

@@ -11,7 +11,7 @@ import (
 )
 
 // Commit is the release.
-const Commit = "62827012"
+const Commit = "298aeb04"
 
 // Steps are upgrade steps. Each is the text of one item of a list in the changelog, on one line.
 type Steps []string

@@ -3,6 +3,7 @@ package released
 import (
 	"errors"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
@@ -37,13 +38,13 @@ func main() {
 }
 `
 
-// The release knows no envelopes. In a rolling deploy, each side must find the other's claims and
-// fingerprints, and no copy may become a conflict.
+// In a rolling deploy, each side must find the other's claims, fingerprints and envelopes, and no copy
+// may become a conflict.
 func TestFingerprintsAreSharedWithTheRelease(t *testing.T) {
 	servers.Long(t)
 	t.Parallel()
 	program := checkOut(t).buildService("events", eventsMain)
-	s := newSite(t, drivers.Named(t, "pgx"), 11)
+	s := newSite(t, drivers.Named(t, "pgx"), slices.Max(versions(t)))
 
 	compare := func(events, got, want string) {
 		t.Helper()
@@ -69,9 +70,12 @@ func TestFingerprintsAreSharedWithTheRelease(t *testing.T) {
 	today("3,placed,eu,a", "applied")
 	released("3,placed,eu,a 3,placed,eu,b", "duplicate conflict")
 
-	// Types and origins are compared only if today's release has both messages.
-	today("3,cancelled,eu,a 3,placed,us,a 2,cancelled,eu,a", "conflict conflict duplicate")
-	released("3,cancelled,eu,a", "duplicate")
+	today("2,cancelled,eu,a 2,placed,us,a", "conflict conflict")
+	released("3,cancelled,eu,a 3,placed,us,a", "conflict conflict")
+
+	// Claims from before version 12 have no envelope, so only their payloads are compared.
+	s.exec("UPDATE {processed_messages} SET envelope = NULL WHERE message_id = '1'")
+	today("1,cancelled,us,a 1,placed,eu,b", "duplicate conflict")
 
 	// Each side gives the claim of an ignored message, which the other has made, to a wanted one.
 	today("4,created,eu,a", "applied")

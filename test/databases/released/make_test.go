@@ -109,6 +109,13 @@ func (p *place) make(t testing.TB) {
 	t.Helper()
 	p.exec(t, migration(t, p.dialect, 0, schema.Version))
 	db := p.guarded(t)
+
+	// These come first, because their workers would delete the old statistics of the others.
+	fillVersion13(t, sqlstore.New(db, p.store, sqlstore.Config{Links: true}), "sql")
+	if p.dialect == schema.PostgreSQL {
+		fillVersion13(t, pgxstore.New(p.pool(t), pgxstore.Config{Links: true}), "pgx")
+	}
+
 	store := sqlstore.New(db, p.store, sqlstore.Config{})
 	fill(t, store, "sql")
 	fillVersion6(t, sqlstore.New(db, p.store, sqlstore.Config{Links: true}), "sql")

@@ -34,7 +34,7 @@ func versions(t *testing.T) (all []int) {
 		}
 		all = append(all, v)
 	}
-	for _, released := range []int{3, 4, 6, 9, 11} {
+	for _, released := range []int{3, 4, 6, 9, 11, 13} {
 		if !slices.Contains(all, released) {
 			t.Fatalf("testdata has the versions %v, and lacks the released version %d", all, released)
 		}

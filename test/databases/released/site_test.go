@@ -3,10 +3,12 @@ package released
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"net/url"
 	"os/exec"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/yekbar-go/yekbar/internal/operator/doctor"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/internal/probe/whole"
+	"github.com/yekbar-go/yekbar/internal/run/wait"
 	"github.com/yekbar-go/yekbar/internal/sql/sqltext"
 	"github.com/yekbar-go/yekbar/internal/storage/tablerepair"
 	"github.com/yekbar-go/yekbar/store/schema"
@@ -212,6 +215,46 @@ func (s *site) runShopProgram(ctx context.Context, program, driver string) error
 		return fmt.Errorf("%s: %v: %s", program, cmd.ProcessState, out)
 	}
 	return nil
+}
+
+// startWriters stands in for the package shop on tables that are too old for any worker. Each step of a
+// chain is a transaction that writes to the tables that a worker writes to.
+func (s *site) startWriters() *job {
+	return s.start(func(ctx context.Context) error {
+		var chains sync.WaitGroup
+		for chain := range shop.Chains {
+			chains.Go(func() {
+				for step := 0; wait.For(ctx, 20*time.Millisecond); {
+					// Like a worker, it tries again after a deadlock with the migration.
+					if s.writeStep(chain, step) == nil {
+						step++
+					}
+				}
+			})
+		}
+		chains.Wait()
+		return nil
+	})
+}
+
+func (s *site) writeStep(chain, step int) error {
+	tx, err := s.db.BeginTx(s.Context(), &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+	if err != nil {
+		return err
+	}
+
+	id := fmt.Sprintf("'%d-%d'", chain, step)
+	for _, text := range []string{
+		"INSERT INTO {processed_messages} (consumer_name, message_id, state) VALUES ('shop', " + id + ", 'applied')",
+		writeHeld,
+		"INSERT INTO {audit_log} (actor, reason, action, consumer_name, message_id) VALUES ('night', 'mended', 'replay', 'shop', " + id + ")",
+		fmt.Sprintf("INSERT INTO applied VALUES (%d, %d, %d)", chain, step, time.Now().UnixMicro()),
+	} {
+		if _, err := tx.ExecContext(s.Context(), s.sql(text)); err != nil {
+			return errors.Join(err, tx.Rollback())
+		}
+	}
+	return tx.Commit()
 }
 
 // steps returns how many messages of each chain were applied.

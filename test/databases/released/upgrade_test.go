@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -40,76 +41,92 @@ func (s *site) buildsIndex() string {
 	return "CREATE INDEX"
 }
 
-// The worker and the relay of the release run on tables of version 4, and while these are migrated.
-func TestWorkGoesOnDuringTheMigration(t *testing.T) {
-	t.Parallel()
-	released := checkOut(t).buildService("shop", shopMain)
-	drivers.These(t, append(onServers, "modernc"), func(t *testing.T, d drivers.Driver) {
-		longOnMariaDB(t, d)
-		upgrade(newSite(t, d, 4), released, d.SQL, 1000)
-	})
-}
-
-// So they do on each version of the tables that the release accepts, and with many claims.
-// Its program accepts the new tables.
-//
-// test/databases/BENCHMARKS.md has the longest times without a commit for version 4.
+// The worker and the relay of the release run on its tables, and while these are migrated. Their user
+// has no rights to newer tables. The release's program accepts the migrated tables.
 func TestTheReleaseGoesOnDuringTheMigration(t *testing.T) {
 	servers.Long(t)
-	r := buildRelease(t)
-	for _, c := range []struct{ version, claims int }{{11, 10_000}, {9, 10_000}, {6, 10_000}, {4, 1_000_000}} {
-		t.Run(fmt.Sprint("version ", c.version), func(t *testing.T) {
-			for _, name := range append(onServers, "modernc", "pgxstore") {
-				t.Run(name, func(t *testing.T) { // one after the other, so that the gaps say something
-					d := drivers.Named(t, strings.TrimSuffix(name, "store"))
-					driver := d.SQL
-					if name == "pgxstore" {
-						driver = name
-					}
-					s := newSite(t, d, c.version)
-					user := upgrade(s, r.shop, driver, c.claims)
-					for command, want := range map[string]string{
-						"migrate":                  "already",
-						"doctor":                   fmt.Sprint("version ", schema.Version),
-						"status":                   "shop",
-						"dead list shop --limit 2": "old-",
-						"audit shop --limit 1":     "night",
-					} {
-						out, err := exec.CommandContext(t.Context(), r.yekbar, append(strings.Fields(command), "--database", user.url)...).CombinedOutput()
-						// Exit status 1: something needs a person, such as the dead messages.
-						if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && exit.ExitCode() == 1 {
-							err = nil
-						}
-
-						// The user has no rights to the tables of versions 5 and 6, which the release knows.
-						wantGrant := command == "doctor" && c.version == 4 && d.Dialect != sqlstore.SQLite
-						if err != nil || !strings.Contains(string(out), want) || strings.Contains(string(out), "GRANT SELECT") != wantGrant {
-							t.Errorf("yekbar %s: %v, want %q, and a lack of rights (%v), in:\n%s", command, err, want, wantGrant, out)
-						}
-					}
-				})
+	t.Parallel()
+	r, version := buildRelease(t), slices.Max(versions(t))
+	for _, name := range append(onServers, "modernc", "pgxstore") {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			d := drivers.Named(t, strings.TrimSuffix(name, "store"))
+			driver := d.SQL
+			if name == "pgxstore" {
+				driver = name
 			}
+			s := newSite(t, d, version)
+			s.fill(10_000)
+			old, user := s.oldRows(), s
+			if s.dialect != schema.SQLite {
+				user = s.asClerk(version)
+			}
+
+			// At its start a consumer checks the tables. So the release starts again, and then today's shop.
+			for _, program := range []string{r.shop, r.shop, ""} {
+				service := user.startShop(program, driver)
+				s.mustGoOn(service)
+				must.Succeed(s, s.store.Migrate(t.Context()))
+				s.mustGoOn(service)
+				must.Succeed(s, service.stop())
+			}
+			s.wantMigrated()
+			s.wantEachStepOnce()
+			equal(s, "the old claims, held messages, audit entries and outbox rows", s.oldRows(), old)
+			user.wantCommandsWork(r.yekbar)
 		})
 	}
 }
 
-// upgrade migrates a site while the package shop runs there. It returns the site of the shop's
-// user, who has no rights to the new tables.
-func upgrade(s *site, program, driver string, claims int) (user *site) {
-	s.fill(claims)
-	old, user, version := s.oldRows(), s, s.number("SELECT version FROM {schema_version}")
-	if s.dialect != schema.SQLite {
-		user = s.asClerk(version)
+// wantCommandsWork runs some commands of a program yekbar, after the package shop has run.
+func (s *site) wantCommandsWork(program string) {
+	for command, want := range map[string]string{
+		"migrate":                  "already",
+		"doctor":                   fmt.Sprint("version ", schema.Version),
+		"status":                   "shop",
+		"dead list shop --limit 2": "old-",
+		"audit shop --limit 1":     "night",
+	} {
+		out, err := exec.CommandContext(s.Context(), program, append(strings.Fields(command), "--database", s.url)...).CombinedOutput()
+		// Exit status 1: something needs a person, such as the dead messages.
+		if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == 1 {
+			err = nil
+		}
+		if err != nil || !strings.Contains(string(out), want) {
+			s.Errorf("yekbar %s: %v, want %q in:\n%s", command, err, want, out)
+		}
 	}
-	service := user.startShop(program, driver)
+}
+
+// The migrations after version 4 build indexes and add columns.
+func TestWorkGoesOnDuringTheMigration(t *testing.T) {
+	t.Parallel()
+	drivers.These(t, append(onServers, "modernc"), func(t *testing.T, d drivers.Driver) {
+		longOnMariaDB(t, d)
+		migrateBesideWriters(newSite(t, d, 4), 1000)
+	})
+}
+
+// test/databases/BENCHMARKS.md has the longest times without a commit.
+func TestWorkGoesOnWhileAMillionClaimsAreMigrated(t *testing.T) {
+	servers.Long(t)
+	for _, name := range append(onServers, "modernc") {
+		t.Run(name, func(t *testing.T) { // one after the other, so that the gaps say something
+			migrateBesideWriters(newSite(t, drivers.Named(t, name), 4), 1_000_000)
+		})
+	}
+}
+
+func migrateBesideWriters(s *site, claims int) {
+	s.fill(claims)
+	old, service := s.oldRows(), s.startWriters()
 	s.mustGoOn(service)
 
 	start := time.Now()
 	free := start
 	var migration *job
-	// On SQLite an open transaction would itself stop the workers. The statements that the
-	// transactions hold up are those that follow version 4.
-	if s.dialect == schema.SQLite || version > 4 {
+	// On SQLite an open transaction would itself stop the writers.
+	if s.dialect == schema.SQLite {
 		migration = s.start(s.store.Migrate)
 	} else {
 		// Each server gets the transactions in the order in which its migration meets them.
@@ -134,13 +151,6 @@ func upgrade(s *site, program, driver string, claims int) (user *site) {
 	s.mustGoOn(service)
 	must.Succeed(s, service.stop())
 
-	// At its start a consumer checks the tables. The release must start again, and then today's shop.
-	for _, next := range []string{program, ""} {
-		service = user.startShop(next, driver)
-		s.mustGoOn(service)
-		must.Succeed(s, service.stop())
-	}
-
 	s.wantMigrated()
 	s.wantEachStepOnce()
 	if s.dialect == schema.MariaDB { // the index dead also has parked messages; with it, a poll would lock them all
@@ -162,17 +172,15 @@ func upgrade(s *site, program, driver string, claims int) (user *site) {
 		gap, commits := s.longestGap(part.from, part.to)
 		s.Logf("%d claims, %s: the migration ran for %v, with %d commits; longest gap %v", claims, part.name, part.to.Sub(part.from).Round(time.Millisecond), commits, gap)
 	}
-	return user
 }
 
-// The wrong twin: a tool executes the printed SQL as it is. The workers then stand still behind it.
+// The wrong twin: a tool executes the printed SQL as it is. The writers then stand still behind it.
 func TestPlainMigrationStallsTheWork(t *testing.T) {
 	t.Parallel()
-	released := checkOut(t).buildService("shop", shopMain)
 	drivers.These(t, onServers, func(t *testing.T, d drivers.Driver) {
 		longOnMariaDB(t, d)
 		s := newSite(t, d, 4)
-		service := s.startShop(released, d.SQL)
+		service := s.startWriters()
 		s.mustGoOn(service)
 		statements, err := schema.Statements(s.dialect, schema.Names{}, 4, schema.Version)
 		must.Succeed(s, err)

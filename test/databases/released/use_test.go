@@ -124,6 +124,13 @@ func use[Tx any](t *testing.T, s yekbar.Store[Tx], consumers []string) {
 		}
 	}
 	publish(t, s, consumers)
+
+	// This comes last, because its workers delete old statistics.
+	if filled >= 13 {
+		for _, consumer := range consumers {
+			(&user[Tx]{T: t, store: s, name: consumer, backend: whole.Backend(s)}).version13()
+		}
+	}
 }
 
 // A user uses the data of one consumer.
@@ -202,7 +209,7 @@ func (u *user[Tx]) lists() {
 	var actions []string
 	for e, err := range u.backend.Audit(u.Context(), yekbar.AuditFilter{Consumer: u.name}) {
 		must.Succeed(u, err)
-		if e.Action != audit.Correct { // the stored releases wrote no such entry before a replay
+		if e.Action != audit.Correct { // databases before version 13 have no such entry before a replay
 			actions = append(actions, e.Action)
 		}
 		if e.By != someone || e.Action == "rewind" && string(e.Detail) != "7\x00" {

@@ -241,7 +241,7 @@ func TestUpkeepPausesNothing(t *testing.T) {
 		"new owner and rights": func(m *mailer) {
 			asClerk("ALL RIGHTS; ALTER TABLE {installation} OWNER TO CLERK")(m.site)
 		},
-		"the upgrade from the release": func(m *mailer) {
+		"the upgrade from version 11": func(m *mailer) {
 			migrateTo(11)(m.site)
 			m.migrate()
 		},

@@ -17,10 +17,7 @@ type edit struct {
 }
 
 // edits are the only changes that the examples get. After a release, empty this list.
-var edits = []edit{
-	{"yekbar.Config.RefuseOutside", "RefuseOutside: true,", ""},
-	{"yekbar.Config.RefuseOutside", "RefuseOutside: true", ""},
-}
+var edits []edit
 
 // upgrade makes the edits in files. It refuses an edit that no step asks for, or that changes nothing.
 func upgrade(files map[string][]byte, edits []edit, steps release.Steps) error {
