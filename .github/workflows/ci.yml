@@ -18,7 +18,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [lint, test, race, databases, brokers, program]
+        stage: [sim, lint, test, race, databases, brokers, program, thirdparty]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     # As root on Debian, the tests install their own servers. --init collects the processes that they kill.

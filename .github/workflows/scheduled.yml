@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [library, databases, vitess, kafka, brokers, verify, install, program, newest, last-release, planted, seeds, fuzz, soak, silence, systems]
+        part: [library, databases, vitess, kafka, brokers, verify, install, program, race, thirdparty, newest, last-release, planted, seeds, fuzz, soak, silence, systems]
         include:
           - {part: silence, rights: --privileged} # it makes network namespaces
     runs-on: ubuntu-latest

@@ -29,7 +29,7 @@ func buildEarlier(ctx context.Context, commit string, chosen []contestant) (earl
 	for _, command := range [][]string{
 		{"git", "-C", root, "archive", "--output", archive, "--end-of-options", commit},
 		{"tar", "-xf", archive},
-		{"go", "build", "-o", program, "./bench/peers"},
+		{"go", "build", "-C", "bench/peers", "-o", program},
 	} {
 		if _, err := output(ctx, folder, command...); err != nil {
 			remove()
@@ -38,8 +38,7 @@ func buildEarlier(ctx context.Context, commit string, chosen []contestant) (earl
 	}
 
 	for _, c := range chosen {
-		// The release loses the updates of a handler that reads without a lock.
-		if strings.HasPrefix(c.name, unbatched) && !c.readsOnly {
+		if strings.HasPrefix(c.name, unbatched) {
 			c.name += atCommit + commit
 			c.program = program
 			earlier = append(earlier, c)
@@ -48,11 +47,11 @@ func buildEarlier(ctx context.Context, commit string, chosen []contestant) (earl
 	return earlier, remove, nil
 }
 
-// output runs a command in a folder, with that folder's go.work.
+// output runs a command in a folder. Without a workspace, go takes the libraries from that folder.
 func output(ctx context.Context, folder string, command ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Dir = folder
-	cmd.Env = append(cmd.Environ(), "GOWORK=auto")
+	cmd.Env = append(cmd.Environ(), "GOWORK=off")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("%s: %w; it printed:\n%s", command[0], err, out)

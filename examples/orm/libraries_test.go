@@ -7,88 +7,17 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/jmoiron/sqlx"
-	"github.com/uptrace/bun"
 	"gorm.io/gorm"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/broker/membroker"
-	"github.com/yekbar-go/yekbar/examples/orm/ent"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/worker"
 )
-
-// A bunPlugin is a query hook, and a resolver that sends every query to a replica.
-type bunPlugin struct {
-	replica        *sql.DB
-	begun, queries atomic.Int32
-}
-
-func (p *bunPlugin) Init(*bun.DB)                                     { p.begun.Add(1) }
-func (p *bunPlugin) AfterQuery(context.Context, *bun.QueryEvent)      { p.queries.Add(1) }
-func (p *bunPlugin) ResolveConn(context.Context, bun.Query) bun.IConn { return p.replica }
-func (p *bunPlugin) Close() error                                     { return nil }
-
-func (p *bunPlugin) BeforeQuery(ctx context.Context, _ *bun.QueryEvent) context.Context { return ctx }
-
-func TestBunStaysInTheTransaction(t *testing.T) {
-	onEachDatabase(t, func(t *testing.T, l ledger) {
-		p := &bunPlugin{replica: l.other}
-		root := bun.NewDB(l.pool, bunDialect(l.dialect), bun.WithConnResolver(p)).WithQueryHook(p)
-		l.wantOnce(t, "bun", "a c e", func(ctx context.Context, tx *sql.Tx) error {
-			add := func(db bun.IDB, id string) error {
-				_, err := db.NewInsert().Model(&Stock{ID: id}).Exec(ctx)
-				return err
-			}
-			addAndFail := func(db bun.IDB, id string) error {
-				return expect(errLater, db.RunInTx(ctx, nil, func(_ context.Context, tx bun.Tx) error { return errors.Join(add(tx, id), errLater) }))
-			}
-			db := bunIn(ctx, root, tx, p)
-			conn := must(db.Conn(ctx))
-			defer conn.Close()
-			err := errors.Join(add(db, "a"), addAndFail(db, "b"), add(conn, "e"),
-				db.RunInTx(ctx, nil, func(_ context.Context, tx bun.Tx) error { return errors.Join(add(tx, "c"), addAndFail(tx, "d")) }))
-			n, countErr := db.NewSelect().Model(&[]Stock{}).Limit(1).ScanAndCount(ctx) // in two goroutines
-			return errors.Join(err, countErr, equal(n, 4))
-		})
-		if p.begun.Load() != 1 || p.queries.Load() == 0 {
-			t.Errorf("the hook was initialized %d times, and saw %d queries", p.begun.Load(), p.queries.Load())
-		}
-	})
-}
-
-func TestEntStaysInTheTransaction(t *testing.T) {
-	onEachDatabase(t, func(t *testing.T, l ledger) {
-		l.wantOnce(t, "ent", "a b d tea=99", func(ctx context.Context, tx *sql.Tx) error {
-			var calls []string
-			client := entIn(ctx, dialectNames[l.dialect], tx, func(next ent.Mutator) ent.Mutator {
-				return ent.MutateFunc(func(ctx context.Context, m ent.Mutation) (ent.Value, error) {
-					if m.Op().Is(ent.OpUpdateOne) {
-						calls = append(calls, "hook")
-					}
-					return next.Mutate(ctx, m)
-				})
-			})
-			stock := func(c *ent.StockClient, id string) *ent.StockCreate { return c.Create().SetID(id).SetUnits(1) }
-			client.Stock.CreateBulk(stock(client.Stock, "a"), stock(client.Stock, "b")).ExecX(ctx)
-			client.Stock.UpdateOneID("tea").AddUnits(-1).ExecX(ctx) // begins a transaction, as edges do
-
-			undone := must(client.Tx(ctx))
-			undone.OnRollback(func(next ent.Rollbacker) ent.Rollbacker { calls = append(calls, "rollback"); return next })
-			stock(undone.Stock, "c").ExecX(ctx)
-			err := errors.Join(equal(ent.IsConstraintError(stock(undone.Stock, "a").Exec(ctx)), true), undone.Rollback())
-
-			kept := must(client.Tx(ctx))
-			kept.OnCommit(func(next ent.Committer) ent.Committer { calls = append(calls, "commit"); return next })
-			stock(kept.Stock, "d").ExecX(ctx)
-			return errors.Join(err, kept.Commit(), equal(client.Stock.Query().CountX(ctx), 4), equal(fmt.Sprint(calls), "[hook rollback commit]"))
-		})
-	})
-}
 
 func TestSqlxStaysInTheTransaction(t *testing.T) {
 	onEachDatabase(t, func(t *testing.T, l ledger) {

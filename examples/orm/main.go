@@ -1,4 +1,4 @@
-// Orm takes stock with GORM, bun, ent, sqlx, sqlc and a plain repository, each inside the
+// Orm takes stock with GORM, sqlx, sqlc and a plain repository, each inside the
 // handler's transaction. Each has a file of its own: copy the one that you need.
 package main
 
@@ -27,15 +27,15 @@ var libraries = []struct {
 	name       string
 	newHandler func(pool *sql.DB, d sqlstore.Dialect) (handler, error)
 }{
-	{"GORM", withGORM}, {"bun", withBun}, {"ent", withEnt}, {"sqlx", withSqlx}, {"sqlc", withSqlc}, {"repository", withRepository},
+	{"GORM", withGORM}, {"sqlx", withSqlx}, {"sqlc", withSqlc}, {"repository", withRepository},
 }
 
-// dialectNames are the names that ent and sqlx have for the databases.
+// dialectNames are the names that sqlx has for the databases.
 var dialectNames = map[sqlstore.Dialect]string{sqlstore.PostgreSQL: "postgres", sqlstore.MariaDB: "mysql", sqlstore.SQLite: "sqlite3"}
 
 // Stock is a row of the table stocks.
 type Stock struct {
-	ID    string `bun:",pk"`
+	ID    string
 	Units int
 }
 

@@ -8,8 +8,6 @@ import (
 	"testing"
 
 	"github.com/jmoiron/sqlx"
-	"github.com/uptrace/bun"
-	"github.com/uptrace/bun/dialect/pgdialect"
 	"gorm.io/driver/postgres"
 	"gorm.io/gorm"
 
@@ -127,9 +125,9 @@ func TestTheManualPublishesOutsideAHandler(t *testing.T) {
 	}
 	wantMessages("sqlx's commit", 2)
 
-	ofBun := must(bun.NewDB(db, pgdialect.New()).BeginTx(ctx, nil))
-	if err := errors.Join(box.AddJSON(ctx, ofBun.Tx, "stock.added", "", 1), ofBun.Rollback()); err != nil {
+	undone := must(sqlx.NewDb(db, "pgx").BeginTxx(ctx, nil))
+	if err := errors.Join(box.AddJSON(ctx, undone.Tx, "stock.added", "", 1), undone.Rollback()); err != nil {
 		t.Fatal(err)
 	}
-	wantMessages("bun's rollback", 2)
+	wantMessages("sqlx's rollback", 2)
 }

@@ -4,19 +4,13 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
-	entsql "entgo.io/ent/dialect/sql"
-	"github.com/uptrace/bun"
-
 	"github.com/yekbar-go/yekbar"
-	"github.com/yekbar-go/yekbar/examples/orm/ent"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/yekbartest"
 )
@@ -25,11 +19,9 @@ func Example() {
 	main()
 	// Output:
 	// GORM        applied, then duplicate: 99 left
-	// bun         applied, then duplicate: 98 left
-	// ent         applied, then duplicate: 97 left
-	// sqlx        applied, then duplicate: 96 left
-	// sqlc        applied, then duplicate: 95 left
-	// repository  applied, then duplicate: 94 left
+	// sqlx        applied, then duplicate: 98 left
+	// sqlc        applied, then duplicate: 97 left
+	// repository  applied, then duplicate: 96 left
 }
 
 // A database is a kind of database, and the environment variable with its server's URL.
@@ -81,23 +73,13 @@ func TestEachLibraryOnEachDatabase(t *testing.T) {
 	}
 }
 
-func TestWrongGlueIsExplained(t *testing.T) {
+func TestARepositoryOnThePoolIsRefused(t *testing.T) {
 	pool, store := newShop(t, onSQLite)
-	for advice, wrong := range map[string]handler{
-		"entsql.OpenDB(dialect, sqlstore.DB(ctx, tx))": func(ctx context.Context, tx *sql.Tx, _ *yekbar.Message) error {
-			client := ent.NewClient(ent.Driver(entsql.NewDriver("sqlite3", entsql.Conn{ExecQuerier: tx})))
-			return client.Stock.UpdateOneID("tea").AddUnits(-1).Exec(ctx)
-		},
-		"bun.NewDB(sqlstore.DB(ctx, tx), dialect)": func(ctx context.Context, tx *sql.Tx, _ *yekbar.Message) error {
-			return bun.Tx{Tx: tx}.NewSelect().Model(&Stock{}).Scan(ctx)
-		},
-		"used the pool instead of its transaction": func(ctx context.Context, _ *sql.Tx, _ *yekbar.Message) error {
-			return repository{pool, "?"}.takeOne(ctx, "tea")
-		},
-	} {
-		if _, err := newConsumer(store, wrong).Process(t.Context(), &yekbar.Message{ID: "order-1"}); !strings.Contains(fmt.Sprint(err), advice) {
-			t.Errorf("got %v, want the advice %q", err, advice)
-		}
+	consumer := newConsumer(store, func(ctx context.Context, _ *sql.Tx, _ *yekbar.Message) error {
+		return repository{pool, "?"}.takeOne(ctx, "tea")
+	})
+	if _, err := consumer.Process(t.Context(), &yekbar.Message{ID: "order-1"}); !errors.Is(err, yekbar.ErrOutside) {
+		t.Errorf("got %v, want ErrOutside", err)
 	}
 }
 

@@ -70,7 +70,7 @@ func Example_process() {
 }
 
 // Code that takes a *sql.DB runs in the handler's transaction unchanged. examples/orm in
-// the repository shows GORM, bun, ent, sqlx and sqlc.
+// the repository shows GORM, sqlx and sqlc.
 func ExampleDB() {
 	var (
 		store      *sqlstore.Store

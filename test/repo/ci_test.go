@@ -8,24 +8,27 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
 
-// The real script runs here, with stand-ins for make and for the check of the pin.
+// The real script runs here, with stand-ins for make, for git and for the check of the pin.
 func TestCIRunsItsStages(t *testing.T) {
 	t.Chdir(top)
 	clone := t.TempDir()
 	writeFiles(t, clone, map[string]string{
 		".ci/run":             readFile(t, ".ci/run"),
 		"test/cmd/pin/pin.sh": `test "$PLANTED" != pin || { echo NOT PINNED; exit 1; }`,
+		"git": `#!/bin/sh
+			case $1 in log) echo 298aeb04 ;; diff) test "$PLANTED" != "a change of a recipe" || echo '@@ -1 +1 @@' ;; esac`,
 		"make": `#!/bin/sh
 			echo "make got $*"
 			test "$PLANTED" != slots || printf 'Slots: held for 9 s\n       9 s  TestLease\n'
 			test "$PLANTED" != "work in $2" || (ulimit -t 2 && while :; do :; done) # the kernel ends it after 2 s
 			test "$PLANTED" != "$2" || { printf 'FAILED: TestSum\n    wrong\nnoise\n    noise\n'; exit 2; }
-			test "$PLANTED" != "Ctrl-C in $2" || { kill -INT $SCRIPT; echo 'FAILED: TestWithoutItsServer'; exit 2; }
-			test "$PLANTED" != meeting || if [ "$2" = lint ]; then echo linted >meeting; else cat meeting; fi
+			test "$PLANTED" != "Ctrl-C in $2" || { trap '' INT; kill -INT 0; echo 'FAILED: TestWithoutItsServer'; exit 2; }
+			test "$PLANTED" != meeting || case $2 in lint) echo linted >meeting ;; test-program) cat meeting ;; esac
 			test "$2" != test-brokers || echo 'FLAKY: TestSlow'`,
 	})
 
@@ -43,19 +46,21 @@ func TestCIRunsItsStages(t *testing.T) {
 		want          string
 	}{
 		{"", "", 0, `program +passed in \d+ s, with \d+ s of processor time\nci: passed in \d+ s, with \d+ s of processor time\n$`},
+		{"", "a change of a recipe", 0, `make got --keep-going test-thirdparty lint-thirdparty(?s:.*)program +passed.*\nthirdparty +passed.*\nci: passed`},
 		{"databases", "slots", 0, `databases +passed.*\n +Slots: held for 9 s\n +9 s  TestLease\nci: passed`},
 		{"lint race", "work in lint", 0, `lint +passed.* with [1-9] s of processor time\nrace +passed.* with [01] s of`},
 		{"test", "", 0, `make got --keep-going test QUICK=0`}, // no other stage runs the large cases
 		{"", "test", 1, `lint +passed.*\ntest +FAILED in \d+ s.*\n +FAILED: TestSum\n +wrong\nrace +passed.*\ndatabases +passed.*\n` +
 			`brokers +passed.*\n +FLAKY: TestSlow\nprogram +passed.*\nci: FAILED.*\.ci/run test\n$`},
 		{"", "lint", 1, `lint +FAILED in \d+ s.*\n +FAILED: TestSum\n(?s:.*)brokers +passed(?s:.*)\.ci/run lint\n$`},
-		{"brokers lint", "meeting", 0, `linted\n(?s:.*)brokers +passed.*\n.*\nlint +passed`},
-		{"", "Ctrl-C in test", 130, `lint +passed.*\ntest +interrupted\nci: interrupted after \d+ s\n$`},
+		{"test program lint", "meeting", 0, `linted\n(?s:.*)program +passed.*\nlint +passed`},
+		{"race test program", "Ctrl-C in test", 130, `race +passed.*\ntest +has no result\nprogram +has no result\nci: interrupted after \d+ s\n$`},
 		{"", "pin", 1, `^NOT PINNED\n$`},
 		{"race", "pin", 0, `summary.*\nrace +passed.*\nci: passed`},
 		{"race tests", "", 2, `^ci: there is no stage "tests"`},
 	} {
-		run := exec.CommandContext(ctx, "bash", "-c", "SCRIPT=$$ exec bash .ci/run "+test.args)
+		run := exec.CommandContext(ctx, "bash", "-c", "exec bash .ci/run "+test.args)
+		run.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C reaches a whole group of processes
 		run.Dir = clone
 		run.WaitDelay = time.Second
 		run.Env = append(os.Environ(), "PATH="+clone+":"+os.Getenv("PATH"), "CC=true", "PLANTED="+test.planted)

@@ -91,9 +91,11 @@ func TestEachGuaranteeHasATest(t *testing.T) {
 	t.Chdir(top)
 	doc := readFile(t, "docs/inside/proof.md")
 	tests, long, checks := map[string]bool{}, map[string]bool{}, ""
+	seldom := map[string]bool{} // CI runs these only if their folder has changed
 	for path, source := range sources(t, ".go") {
 		for _, m := range testFunc.FindAllStringSubmatch(source, -1) {
 			tests[m[1]] = true
+			seldom[m[1]] = strings.HasPrefix(path, "test/thirdparty/")
 		}
 		for _, m := range longTest.FindAllStringSubmatch(source, -1) {
 			long[m[1]] = true
@@ -129,7 +131,7 @@ func TestEachGuaranteeHasATest(t *testing.T) {
 		row, _, _ = strings.Cut(row, "\n")
 		short := checkName.MatchString(row)
 		for _, m := range testName.FindAllStringSubmatch(row, -1) {
-			short = short || !long[m[1]]
+			short = short || !long[m[1]] && !seldom[m[1]]
 		}
 		if !short {
 			t.Errorf("docs/inside/proof.md names no short test for rule %s", r[1])

@@ -1,11 +1,17 @@
 package sim
 
 import (
+	"bytes"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 )
 
 // An occasion is something that a check needs, and that only some seeds reach. Without a count,
@@ -82,19 +88,47 @@ var occasions = map[string]uint64{
 // occurred needs the lock.
 func (w *world) occurred(occasion string) { w.reached[occasion] = true }
 
-// checkOccasions logs how many of n seeds have reached each occasion.
-func checkOccasions(t *testing.T, n uint64, reached map[string]int) {
-	var table strings.Builder
-	for _, occasion := range slices.Sorted(maps.Keys(reached)) {
-		fmt.Fprintf(&table, "\n%6d  %s", reached[occasion], occasion)
+// An occasionCount says how many of some seeds have reached each occasion.
+type occasionCount struct {
+	Seeds   uint64
+	Reached map[string]int
+}
+
+// check logs the count, and fails if the seeds have missed an occasion.
+func (c occasionCount) check(t *testing.T) {
+	if *countIn != "" {
+		c = c.joinIn(*countIn)
 	}
-	t.Logf("of %d seeds:%s", n, &table)
+
+	var table strings.Builder
+	for _, occasion := range slices.Sorted(maps.Keys(c.Reached)) {
+		fmt.Fprintf(&table, "\n%6d  %s", c.Reached[occasion], occasion)
+	}
+	t.Logf("of %d seeds:%s", c.Seeds, &table)
 	if t.Failed() || *with != "" || *without != "" {
 		return
 	}
 	for occasion, among := range occasions {
-		if n >= among && reached[occasion] == 0 {
-			t.Errorf("none of %d seeds has reached %q", n, occasion)
+		if c.Seeds >= among && c.Reached[occasion] == 0 {
+			t.Errorf("none of %d seeds has reached %q", c.Seeds, occasion)
 		}
 	}
+}
+
+// joinIn adds the count to a file, and returns the sum of all counts there. make sim gives each core a
+// share of the seeds, and one share is too small for the rarest occasions.
+func (c occasionCount) joinIn(name string) occasionCount {
+	file := must.Get(os.OpenFile(name, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600))
+	must.Get(0, errors.Join(json.NewEncoder(file).Encode(c), file.Close()))
+
+	sum := occasionCount{Reached: map[string]int{}}
+	for line := range bytes.Lines(must.Get(os.ReadFile(name))) {
+		var share occasionCount
+		must.Get(0, json.Unmarshal(line, &share))
+		sum.Seeds += share.Seeds
+		for occasion, n := range share.Reached {
+			sum.Reached[occasion] += n
+		}
+	}
+	return sum
 }

@@ -21,6 +21,7 @@ var (
 	with        = flag.String("with", "", "switch these features on in every seed, and few others, such as timers,restore")
 	without     = flag.String("without", "", "switch these features off, such as stuck,conflict")
 	show        = flag.String("show", "", "print the events and log lines that match this expression")
+	countIn     = flag.String("count-in", "", "count the occasions together with other processes, which name the same `file`")
 	exact       = flag.Bool("exact", false, "the runtime is that of ./test/sim/exact: repeat each seed exactly")
 )
 
@@ -55,8 +56,8 @@ func Run(t *testing.T, n uint64, open func(links bool) *Database) {
 	defer slog.SetDefault(slog.Default())
 	slog.SetDefault(slog.New(slog.DiscardHandler))
 
-	reached := map[string]int{}
-	defer checkOccasions(t, n, reached)
+	count := occasionCount{Seeds: n, Reached: map[string]int{}}
+	defer count.check(t)
 	for seed, failures := *firstSeed, 0; seed < *firstSeed+n && failures < *maxFailures; seed++ {
 		if *exact {
 			runtime.GC()
@@ -65,7 +66,7 @@ func Run(t *testing.T, n uint64, open func(links bool) *Database) {
 		w := newWorld(seed)
 		w.runInVirtualTime(t, open)
 		for occasion := range w.reached {
-			reached[occasion]++
+			count.Reached[occasion]++
 		}
 		if w.violation != "" {
 			if counted.MatchString(w.violation) {

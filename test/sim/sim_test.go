@@ -11,7 +11,9 @@ func TestSimulation(t *testing.T) {
 	switch {
 	case testrun.Quick():
 		n = 20
-	case testrun.Race() && !testing.Short():
+	case testrun.Race() && testing.Short():
+		n = 50
+	case testrun.Race():
 		n = 1000 // some races show once in hundreds of seeds
 	}
 	Run(t, n, Memory)

@@ -1,3 +1,3 @@
 // Package takeover tests workers that take a subscription over from another program, on real
-// brokers. Its long tests move a service of sarama by docs/develop/moving-kafka.md.
+// brokers. The package test/thirdparty/sarama moves a service of sarama, and uses the same [Site].
 package takeover

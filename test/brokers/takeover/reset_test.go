@@ -20,9 +20,9 @@ import (
 // A resettable is a site after a move: the old service has handled five orders, and the new one
 // three.
 type resettable struct {
-	*site
-	url   string
-	send  func(n int)
+	*Site
+	URL   string
+	Send  func(n int)
 	reset func() // the subscription then begins with the first message
 	purge func() // deletes all messages
 }
@@ -33,24 +33,24 @@ func TestASubscriptionThatIsResetAfterAMove(t *testing.T) {
 		t.Run(name+" is refused, and returns to its position", func(t *testing.T) {
 			s := move(t)
 			s.reset()
-			s.send(2)
-			s.wantRefusal(release{source: s.url}, "yekbar rewind billing")
-			s.wantRewind("moved forward", s.url)
-			s.runUntil(release{source: s.url}, 5)
+			s.Send(2)
+			s.WantRefusal(Release{Source: s.URL}, "yekbar rewind billing")
+			s.wantRewind("moved forward", s.URL)
+			s.runUntil(Release{Source: s.URL}, 5)
 		})
 		t.Run(name+" applies the old messages if a person insists", func(t *testing.T) {
 			s := move(t)
 			s.reset()
-			s.wantRefusal(release{source: s.url}, "--apply-again")
-			s.wantRewind("will be applied", s.url, "--apply-again")
-			s.runUntil(release{source: s.url}, 8)
+			s.WantRefusal(Release{Source: s.URL}, "--apply-again")
+			s.wantRewind("will be applied", s.URL, "--apply-again")
+			s.runUntil(Release{Source: s.URL}, 8)
 		})
 		t.Run(name+" starts if the old messages are deleted", func(t *testing.T) {
 			s := move(t)
 			s.purge()
 			s.reset()
-			s.send(2)
-			s.runUntil(release{source: s.url}, 5)
+			s.Send(2)
+			s.runUntil(Release{Source: s.URL}, 5)
 		})
 	}
 }
@@ -59,12 +59,12 @@ func movedKafka(t *testing.T) resettable {
 	s := moved(t)
 	var first int64
 	return resettable{
-		site: s.site, url: s.url(""),
-		send:  func(n int) { s.send(0, n, 0) },
+		Site: s.Site, URL: s.URL(""),
+		Send:  func(n int) { s.Send(0, n, 0) },
 		reset: func() { s.commit(first) },
 		purge: func() {
 			first = 8
-			must.Get(s.admin.DeleteRecords(t.Context(), must.Get(s.admin.ListEndOffsets(t.Context(), s.orders)).Offsets()))
+			must.Get(s.Admin.DeleteRecords(t.Context(), must.Get(s.Admin.ListEndOffsets(t.Context(), s.Orders)).Offsets()))
 		},
 	}
 }
@@ -78,14 +78,14 @@ func movedNATS(t *testing.T) resettable {
 	stream := must.Get(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: name}))
 
 	s := resettable{
-		site: newSite(t, opener(natsbroker.OpenSource)), url: server + "/" + name + "/billing?ensure=true",
-		send:  sender(func(payload []byte) { must.Get(js.Publish(t.Context(), name, payload)) }),
+		Site: newSite(t, opener(natsbroker.OpenSource)), URL: server + "/" + name + "/billing?ensure=true",
+		Send:  sender(func(payload []byte) { must.Get(js.Publish(t.Context(), name, payload)) }),
 		reset: func() { must.Succeed(t, stream.DeleteConsumer(t.Context(), "billing")) },
 		purge: func() { must.Succeed(t, stream.Purge(t.Context())) },
 	}
-	s.send(8)
+	s.Send(8)
 	must.Get(stream.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "old", DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: 6}))
-	s.runUntil(release{source: s.url + "&start_after=old"}, 3)
+	s.runUntil(Release{Source: s.URL + "&start_after=old"}, 3)
 	return s
 }
 
@@ -97,15 +97,15 @@ func movedRedis(t *testing.T) resettable {
 	do := func(args ...any) { must.Succeed(t, client.Do(t.Context(), args...).Err()) }
 
 	s := resettable{
-		site: newSite(t, opener(redisbroker.OpenSource)), url: server + "/" + name + "/billing?ensure=true",
-		send:  sender(func(payload []byte) { do("XADD", name, "*", "data", payload) }),
+		Site: newSite(t, opener(redisbroker.OpenSource)), URL: server + "/" + name + "/billing?ensure=true",
+		Send:  sender(func(payload []byte) { do("XADD", name, "*", "data", payload) }),
 		reset: func() { do("XGROUP", "DESTROY", name, "billing") },
 		purge: func() { do("XTRIM", name, "MAXLEN", 0) },
 	}
-	s.send(5)
+	s.Send(5)
 	do("XGROUP", "CREATE", name, "billing", "$")
-	s.send(3)
-	s.runUntil(release{source: s.url, takesOver: "a move"}, 3)
+	s.Send(3)
+	s.runUntil(Release{Source: s.URL, TakesOver: "a move"}, 3)
 	return s
 }
 
@@ -119,7 +119,7 @@ func sender(publish func(payload []byte)) func(n int) {
 	return func(n int) {
 		for range n {
 			sent++
-			publish(must.Get(json.Marshal(order{fmt.Sprint(sent), "ada", sent})))
+			publish(must.Get(json.Marshal(Order{fmt.Sprint(sent), "ada", sent})))
 		}
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	standard "github.com/standard-webhooks/standard-webhooks/libraries/go"
-	stripe "github.com/stripe/stripe-go/v85/webhook"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/webhook"
@@ -34,27 +33,6 @@ func post(t *testing.T, url string, h http.Header, body string) (int, http.Heade
 	}
 	defer a.Body.Close()
 	return a.StatusCode, a.Header
-}
-
-// The source accepts events that were signed by Stripe's library, unless they were
-// signed too long ago or with another secret.
-func TestStripeLibrary(t *testing.T) {
-	t.Parallel()
-	s := newSite(t, webhook.Config{Format: webhook.Stripe, Secrets: []string{"whsec_new"}})
-	const event = `{"id":"evt_1","object":"event","type":"charge.succeeded","created":1764600000,"pending_webhooks":1,"data":{"object":{"id":"ch_1"}}}`
-	for _, test := range []struct {
-		secret string
-		age    time.Duration
-		want   int
-	}{{"whsec_new", 0, http.StatusNoContent}, {"whsec_new", 10 * time.Minute, http.StatusUnauthorized}, {"whsec_old", 0, http.StatusUnauthorized}} {
-		signed := stripe.GenerateTestSignedPayload(&stripe.UnsignedPayload{Payload: []byte(event), Secret: test.secret, Timestamp: time.Now().Add(-test.age)})
-		if got, _ := post(t, s.url, http.Header{"Stripe-Signature": {signed.Header}}, event); got != test.want {
-			t.Errorf("%+v: the answer is %d", test, got)
-		}
-	}
-	if m := s.take(t); m.ID != "evt_1" || m.Type != "charge.succeeded" || !m.Time.Equal(time.Unix(1764600000, 0)) || string(m.Payload) != event {
-		t.Errorf("received %+v", m)
-	}
 }
 
 // The source accepts what the library of Standard Webhooks signs, and the library

@@ -28,9 +28,9 @@ fetch_from_head() {
 	fetch_from "$PWD/bin/yekbar.git"
 }
 
-# required MODULE prints the path and the version of each of our modules that it requires.
+# required MODULE prints the path and the version of each of our public modules that it requires.
 required() {
-	sed -nE "s#^(require |	)($yekbar(/[^ ]+)?) (v[^ ]+).*#\2 \4#p" "$1/go.mod"
+	sed -nE "\#^	$yekbar/test #d; s#^(require |	)($yekbar(/[^ ]+)?) (v[^ ]+).*#\2 \4#p" "$1/go.mod"
 }
 
 # require REVISION MODULE… makes the modules require ours at a commit or a version.

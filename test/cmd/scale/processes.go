@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/yekbar-go/yekbar/test/harness/servers"
 	"github.com/yekbar-go/yekbar/test/harness/subprocess"
 )
 
@@ -46,8 +47,8 @@ func (p *replicaProcess) read(prefix string, into any) {
 	p.site.check(json.Unmarshal([]byte(strings.TrimPrefix(line, prefix)), into))
 }
 
-// riverProgram is in the module of the other libraries, so that the tests don't depend on River.
-const riverProgram = "github.com/yekbar-go/yekbar/bench/peers/idleriver"
+// riverProgram is in a module outside go.work, so that the tests don't depend on River.
+const riverProgram = "bench/peers/idleriver"
 
 // prepareRiver makes River's tables, and returns a function that starts a client.
 func (s *site) prepareRiver(queues int) (start func() (pid int)) {
@@ -62,7 +63,9 @@ func (s *site) prepareRiver(queues int) (start func() (pid int)) {
 		c.Stderr = os.Stderr
 		return c
 	}
-	s.check(command("go", "build", "-o", program, riverProgram).Run())
+	build := command("go", "build", "-C", filepath.Join(servers.Repository(s), riverProgram), "-o", program)
+	build.Env = append(build.Env, "GOWORK=off")
+	s.check(build.Run())
 	s.check(command(program, "--migrate").Run())
 
 	return func() int {

@@ -22,6 +22,7 @@ func TestMain(m *testing.M) {
 // tinyRun returns the output of a run at a twentieth of the size.
 func tinyRun(t *testing.T, args ...string) string {
 	t.Helper()
+	servers.Long(t)
 	servers.SkipWithout(t, servers.KindPostgreSQL)
 	servers.Slot(t)
 

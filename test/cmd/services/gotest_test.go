@@ -32,7 +32,7 @@ func TestSecondTry(t *testing.T) {
 	} {
 		t.Run(test.flags, func(t *testing.T) {
 			cmd := as(t, "program", strings.Fields("test --only none ./testdata/planted -vet=off -count=1 "+test.flags)...)
-			cmd.Env = append(cmd.Env, "PLANTED="+t.TempDir())
+			cmd.Env = append(cmd.Env, "PLANTED="+t.TempDir(), "CGO_ENABLED=1") // -race needs cgo
 			text, err := cmd.CombinedOutput()
 			out, passes := string(text), test.status == 0
 			if cmd.ProcessState.ExitCode() != test.status || strings.Count(out, "SECOND TRY: ") != test.tries || !strings.Contains(out, test.shows) ||

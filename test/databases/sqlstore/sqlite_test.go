@@ -13,9 +13,7 @@ import (
 )
 
 func onSQLite(t *testing.T, run func(t *testing.T, d drivers.Driver)) {
-	for _, name := range []string{"modernc", "mattn"} {
-		t.Run(name, func(t *testing.T) { t.Parallel(); run(t, drivers.Named(t, name)) })
-	}
+	drivers.These(t, []string{"modernc", "mattn"}, run)
 }
 
 // slowUpdate changes rows, and runs for seconds.

@@ -12,7 +12,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
-	"testing"
 )
 
 // FolderVariable names the environment variable with another folder for the servers' data.
@@ -151,7 +150,10 @@ func private(dir string) error {
 }
 
 // Repository returns the top folder of the repository.
-func Repository(t testing.TB) string {
+func Repository(t interface {
+	Helper()
+	Fatal(...any)
+}) string {
 	t.Helper()
 	top, err := repository()
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 // Every style works on every database, and with every kind of message. The
 // bench itself fails if a message did not take effect exactly once.
 func TestBench(t *testing.T) {
+	servers.Long(t)
 	program := string(buildProgram(t))
 	for _, c := range []struct {
 		name   string
@@ -20,7 +21,7 @@ func TestBench(t *testing.T) {
 	}{
 		{"PostgreSQL", func(t *testing.T) string { return servers.PostgreSQL(t) }, []string{"database/sql", "hand-written", "no claim", "queued", "single"}},
 		{"MariaDB", func(t *testing.T) string { return servers.MariaDB(t) }, []string{"minimal loop"}},
-		{"MySQL", func(t *testing.T) string { servers.Long(t); return servers.MySQL(t) }, []string{"minimal loop"}},
+		{"MySQL", func(t *testing.T) string { return servers.MySQL(t) }, []string{"minimal loop"}},
 		{"SQLite", func(t *testing.T) string { return "sqlite:" + filepath.Join(t.TempDir(), "bench.db") }, []string{"minimal loop"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -45,7 +45,8 @@ func newWorkspace(t *testing.T) string {
 	}
 
 	today := strings.Split(strings.TrimSpace(string(output(t, goCommand(t, top, "list", "-m", "-f", "{{.Dir}}")))), "\n")
-	output(t, goCommand(t, folder, append([]string{"work", "init", "."}, today...)...))
+	withORMs := must.Get(filepath.Abs(filepath.Join(top, "test", "thirdparty"))) // it requires bun and ent
+	output(t, goCommand(t, folder, append([]string{"work", "init", ".", withORMs}, today...)...))
 	return folder
 }
 

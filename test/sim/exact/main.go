@@ -1,5 +1,5 @@
 // Command exact prints a value for go's flag -overlay, with which a seed of the simulation
-// repeats exactly. make sim uses it.
+// repeats exactly. make sim and make test-sim use it.
 //
 // Go's runtime chooses at random in select, among timers that are due together, and in the
 // order of maps. Backoff.Pause uses the global random source. The overlay makes these
@@ -53,6 +53,8 @@ type synctestBubble struct {
 	{File: "runtime/proc.go", Old: "if retake(now) != 0 {", New: "if false {"},
 	{File: "runtime/proc.go", Old: "if pp.schedtick%61 == 0 &&", New: "if false &&"},
 	{File: "runtime/proc.go", Old: "func runqput(pp *p, gp *g, next bool) {\n", New: "func runqput(pp *p, gp *g, next bool) {\nnext = next && gp.bubble != nil\n"},
+	// The race detector doesn't shuffle goroutines, so a seed takes the same course with it.
+	{File: "runtime/proc.go", Old: "const randomizeScheduler = raceenabled", New: "const randomizeScheduler = false"},
 	// A context cancels its children in the order of their birth, not of their addresses.
 	{File: "context/context.go", Old: "\t\"sync\"\n", New: "\t\"maps\"\n\t\"slices\"\n\t\"sync\"\n"},
 	{File: "context/context.go", Old: "children map[canceler]struct{}", New: "births int\nchildren map[canceler]int"},

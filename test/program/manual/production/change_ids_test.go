@@ -31,7 +31,7 @@ func withOldKey[Tx any](old *yekbar.Consumer[Tx], h yekbar.Handler[Tx]) yekbar.H
 func TestChangeIDs(t *testing.T) {
 	t.Parallel()
 	page := manual.Open(t, "docs/production/change-ids.md")
-	if !strings.Contains(readFile(t, "test/brokers/recipes/old_key.go"), page.Block("go", "func withOldKey")) {
+	if !strings.Contains(readFile(t, "test/thirdparty/recipes/old_key.go"), page.Block("go", "func withOldKey")) {
 		t.Error("the page's wrapper differs from that of package recipes")
 	}
 	shop := manual.NewShop(t, page)
