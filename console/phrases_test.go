@@ -27,7 +27,6 @@ func shownPhrases(t *testing.T) (all []string) {
 		"internal/operator/textfile/*.go":               {"CheckJSON", "Error", "notText"},
 		"internal/operator/operate/*.go":                {"HowToResume", "newStandstill", "Losses", "checkResume", "heldUnder", "outboxRow", "Batch", "alreadySent", "changedSince", "skipChanged"},
 		"internal/operator/operate/replay_batch.go":     {"Refused", "NotFound"},
-		"internal/operator/operate/replay_conflicts.go": {"Refused"},
 		"internal/operator/operate/replay_stop.go":      {"NotFound"},
 		"internal/operator/operate/outbox_change.go":    {"NotFound"},
 		"console/message.go":                            {"NotFound", "Actor{}"},
