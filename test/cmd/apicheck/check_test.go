@@ -170,7 +170,7 @@ func TestWhatTheReleasePromises(t *testing.T) {
 		"- (*Consumer[Tx]).Process: removed":                  "`yekbar.Consumer.Process`: removed",
 		"- ./worker.HoldKey: value changed from 1 to 0":       "`worker.HoldKey`: value changed from 1 to 0",
 		"- ./store/sqlstore.(*Store).Migrate: removed":        "`sqlstore.Store.Migrate`: removed",
-		"- ./store/sqlstore.(*Store).Glance: removed":         "",
+		"- ./store/sqlstore.(*Store).Forget: removed":         "",
 		"- ./store/schema.Version: value changed from 3 to 4": "",
 		"- BulkStore: removed":                                "",
 	} {
