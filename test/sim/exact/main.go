@@ -53,8 +53,10 @@ type synctestBubble struct {
 	{File: "runtime/proc.go", Old: "if retake(now) != 0 {", New: "if false {"},
 	{File: "runtime/proc.go", Old: "if pp.schedtick%61 == 0 &&", New: "if false &&"},
 	{File: "runtime/proc.go", Old: "func runqput(pp *p, gp *g, next bool) {\n", New: "func runqput(pp *p, gp *g, next bool) {\nnext = next && gp.bubble != nil\n"},
-	// The race detector doesn't shuffle goroutines, so a seed takes the same course with it.
+	// A seed takes the same course with the race detector. Goroutines are not shuffled, and maps get the
+	// same hash keys: only without the detector does the heap draw a number before them.
 	{File: "runtime/proc.go", Old: "const randomizeScheduler = raceenabled", New: "const randomizeScheduler = false"},
+	{File: "runtime/malloc.go", Old: "uintptr(bootstrapRand()), 64", New: "0, 64"},
 	// A context cancels its children in the order of their birth, not of their addresses.
 	{File: "context/context.go", Old: "\t\"sync\"\n", New: "\t\"maps\"\n\t\"slices\"\n\t\"sync\"\n"},
 	{File: "context/context.go", Old: "children map[canceler]struct{}", New: "births int\nchildren map[canceler]int"},
