@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/testrun"
 	"github.com/yekbar-go/yekbar/outbox"
 	"github.com/yekbar-go/yekbar/store/pgxstore"
 	"github.com/yekbar-go/yekbar/test/harness/servers"
@@ -150,11 +151,10 @@ func checkRoundTrips(t *testing.T, s *shop, counter *trips.Counter) {
 	}
 }
 
-// The number of allocations stays below the limits. The test doesn't run in make
-// test-long, because the race detector changes the number.
+// The number of allocations stays below the limits.
 func TestPgxStoreAllocations(t *testing.T) {
-	if !testing.Short() {
-		t.Skip("a short test; make test-servers runs it")
+	if testrun.Race() {
+		t.Skip("the race detector changes the number of allocations")
 	}
 	s, next := newShop(t), messages()
 	for _, w := range workloads(t, s) {
