@@ -18,18 +18,18 @@ const phrasesFile = "persian_phrases.txt"
 // shownPhrases returns the phrases of other packages that a page can show.
 func shownPhrases(t *testing.T) (all []string) {
 	for pattern, parts := range map[string][]string{
-		"internal/operator/doctor/*.go":                 nil,
-		"cmd/yekbar/internal/brokers/kafka_keys.go":     {"placementFinding", "Findings"},
-		"internal/catalog/tables/rows.go":               {"NeededTo"},
-		"internal/storage/settings/*.go":                {"risks", "ImportRefusal"},
-		"internal/records/losses/*.go":                  {"offsets"},
-		"internal/records/recovery/copy.go":             {"CopyText", "CopyMend"},
-		"internal/operator/textfile/*.go":               {"CheckJSON", "Error", "notText"},
-		"internal/operator/operate/*.go":                {"HowToResume", "newStandstill", "Losses", "checkResume", "heldUnder", "outboxRow", "Batch", "alreadySent", "changedSince", "skipChanged"},
-		"internal/operator/operate/replay_batch.go":     {"Refused", "NotFound"},
-		"internal/operator/operate/replay_stop.go":      {"NotFound"},
-		"internal/operator/operate/outbox_change.go":    {"NotFound"},
-		"console/message.go":                            {"NotFound", "Actor{}"},
+		"internal/operator/doctor/*.go":              nil,
+		"cmd/yekbar/internal/brokers/kafka_keys.go":  {"placementFinding", "Findings"},
+		"internal/catalog/tables/rows.go":            {"NeededTo"},
+		"internal/storage/settings/*.go":             {"risks", "ImportRefusal"},
+		"internal/records/losses/*.go":               {"offsets"},
+		"internal/records/recovery/copy.go":          {"CopyText", "CopyMend"},
+		"internal/operator/textfile/*.go":            {"CheckJSON", "Error", "notText"},
+		"internal/operator/operate/*.go":             {"HowToResume", "newStandstill", "Losses", "checkResume", "heldUnder", "outboxRow", "Batch", "alreadySent", "changedSince", "skipChanged"},
+		"internal/operator/operate/replay_batch.go":  {"Refused", "NotFound"},
+		"internal/operator/operate/replay_stop.go":   {"NotFound"},
+		"internal/operator/operate/outbox_change.go": {"NotFound"},
+		"console/message.go":                         {"NotFound", "Actor{}"},
 	} {
 		found := parseSource(t, pattern).phrases(parts...)
 		if len(found) == 0 {

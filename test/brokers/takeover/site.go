@@ -2,6 +2,7 @@ package takeover
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"strings"
@@ -127,7 +128,7 @@ func (s *Site) WantRefusal(r Release, text string) {
 	case <-p.ended:
 	case <-time.After(Patience):
 	}
-	if err := p.stop(); err == nil || !strings.Contains(err.Error(), text) {
+	if err := p.stop(); !strings.Contains(fmt.Sprint(err), text) {
 		s.Fatalf("the service ended with %v, want %q", err, text)
 	}
 }
