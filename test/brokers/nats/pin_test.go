@@ -1,6 +1,7 @@
 package nats
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"net"
@@ -73,6 +74,27 @@ func TestALineBreakHoldsNothingUpAfterALostPin(t *testing.T) {
 	must.Succeed(t, receiveFrom(t, received, "the message").err)
 }
 
+// watchForDrop returns a function that waits until the server has handled the request with which a
+// standby has its ended requests dropped. The server does that in the background, and a message that
+// comes sooner can still give the pin to an ended request. Asking for the consumer's state would drop the
+// requests by itself. So the function repeats the standby's request, and waits for that answer.
+func (s *subscription) watchForDrop(t *testing.T) (awaitDrop func()) {
+	conn := s.js.Conn()
+	requests := must.Get(conn.SubscribeSync("$JS.API.CONSUMER.MSG.NEXT." + s.config.Stream + "." + s.config.Durable))
+	must.Succeed(t, conn.FlushTimeout(waitTimeout))
+
+	return func() {
+		for {
+			m, err := requests.NextMsg(waitTimeout)
+			must.Succeed(t, err)
+			if bytes.Contains(m.Data, []byte(`"expires":1,`)) {
+				must.Get(conn.Request(m.Subject, m.Data, waitTimeout))
+				return
+			}
+		}
+	}
+}
+
 // The server can give the pin to a request that has ended. That pin would last for an hour.
 func TestAnIdleSourceLeavesNoPinBehind(t *testing.T) {
 	t.Parallel()
@@ -97,8 +119,12 @@ func TestAnIdleSourceLeavesNoPinBehind(t *testing.T) {
 			defer stop()
 			received := receiveInBackground(receiving, idle)
 			await.True(t, waitTimeout, "an open request", func() bool { return s.info(t).NumWaiting > 0 })
+			awaitDrop := s.watchForDrop(t)
 			stop()
 			receiveFrom(t, received, "the end of Receive")
+			if test.handled == 0 {
+				awaitDrop()
+			}
 			if test.closes {
 				brokersuite.CloseSource(t, idle)
 			}
