@@ -45,10 +45,10 @@ func IsPermanent(err error) bool {
 //
 // These don't count: an outage, a database that would fail every message, an
 // unknown COMMIT, another copy in flight, an earlier message of the same
-// ordering key, the caller's cancellation, and a failure before the handler was
-// called.
+// ordering key, the caller's cancellation, a failure before the handler was
+// called, and deadlocks and serialization failures of the handler's transaction.
 //
-// A timeout of the handler counts. A transient error that remains after all
+// A timeout of the handler counts. Another transient error that remains after all
 // tries of Config.Retry counts too: otherwise a message that always causes it
 // would be tried for ever.
 func CountsAsAttempt(err error) bool {
@@ -57,7 +57,7 @@ func CountsAsAttempt(err error) bool {
 		return false
 	}
 
-	otherCauses := []error{ErrUnavailable, ErrEnvironment, ErrSchema, ErrCommitUnknown, ErrInFlight, mark.ErrOwnRecord}
+	otherCauses := []error{ErrUnavailable, ErrEnvironment, ErrSchema, ErrCommitUnknown, ErrInFlight, mark.ErrOwnRecord, mark.ErrStarved}
 	for _, cause := range otherCauses {
 		if errors.Is(err, cause) {
 			return false

@@ -68,7 +68,7 @@ func New[Tx any](name string, s yekbar.Store[Tx], serve HandlerFunc[Tx], c Confi
 	consumer, err := yekbar.NewResultConsumer(name, withLine(s, h.backend), h.call, yekbar.Config{
 		Scope: callerOf, Fingerprint: fingerprint,
 		Timeout: c.Timeout, ClaimWait: c.ClaimWait, Retention: c.Retention, Observer: c.Observer,
-		Logger: c.Logger,
+		Isolation: c.Isolation, Logger: c.Logger,
 	})
 	if err = errors.Join(problems, err); err != nil {
 		return nil, fmt.Errorf("yekbar/httpkey: can't create handler %q: %w", name, err)

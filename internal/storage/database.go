@@ -5,6 +5,7 @@ import (
 	"database/sql"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/run/handlertx"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
@@ -29,10 +30,7 @@ type database interface {
 	// PoolGuarded returns nil if the pool has a guard, or if the store's configuration allows it to
 	// have none. Its error says how to add one.
 	PoolGuarded() error
-	// SameDatabase reports whether another pool leads to the store's database. ask sends a query to that pool.
-	SameDatabase(ctx context.Context, pool any, ask func(ctx context.Context, query string) (string, error)) bool
-	// OnlyReads reports whether a statement for such a pool certainly writes nothing.
-	OnlyReads(pool any, statement string) bool
+	handlertx.Pools
 
 	// IsCopy reports whether the tables were loaded from a dump, or by logical replication, and
 	// nobody has accepted that. It is false if the database has no sign of that.

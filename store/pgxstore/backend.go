@@ -42,6 +42,8 @@ type backend struct {
 	planCount atomic.Int64
 	catalogs  sqlscan.Catalogs
 
+	protectors sqlscan.Protectors // for InTx
+
 	waits *poolWaits
 	ahead claimsAhead
 

@@ -134,9 +134,12 @@ func (q Querier) target(ctx context.Context, text string) (context.Context, targ
 	return ctx, q.pool, err
 }
 
-func (q Querier) askPool(ctx context.Context, query string) (answer string, err error) {
-	err = q.pool.QueryRow(ctx, query).Scan(&answer)
-	return answer, err
+func (q Querier) askPool(ctx context.Context, query string) (rows [][]string, err error) {
+	err = q.pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) (err error) {
+		rows, err = catalogOf{conn.Conn()}.AskCatalog(ctx, query)
+		return err
+	})
+	return rows, err
 }
 
 // textOfBatch joins the statements of a batch. The line break ends a comment.

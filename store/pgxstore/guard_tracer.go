@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/multitracer"
 
 	"github.com/yekbar-go/yekbar/internal/run/handlertx"
+	"github.com/yekbar-go/yekbar/internal/run/writeback"
 	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -17,12 +18,14 @@ import (
 // refuses that handler's writes with a context that has ended. pgx sends nothing with such a context.
 //
 // The store takes its own connections with yekbar.Outside. A statement of the handler's transaction
-// therefore costs one look into the connection's data.
+// therefore costs two looks into the connection's data.
 
 // These are keys of (*pgconn.PgConn).CustomData.
 const (
 	takerKey    = "yekbar.taker"    // the context of the handler that has taken the connection
 	preparedKey = "yekbar.prepared" // the texts of prepared statements, by their names
+	txKey       = "yekbar.tx"       // the handlerTx of the store's last transaction on the connection
+	catalogKey  = "yekbar.catalog"  // for the statements of handlers that have taken the connection
 )
 
 // noteTaker remembers ctx if it belongs to a handler.
@@ -62,7 +65,7 @@ func (g guardTracer) TraceBatchStart(ctx context.Context, conn *pgx.Conn, data p
 
 func (g guardTracer) TraceCopyFromStart(ctx context.Context, conn *pgx.Conn, data pgx.TraceCopyFromStartData) context.Context {
 	ctx = g.Tracer.TraceCopyFromStart(ctx, conn, data)
-	return checkStatement(ctx, conn, "COPY")
+	return checkStatement(ctx, conn, "INSERT INTO "+data.TableName.Sanitize())
 }
 
 // TracePrepareStart remembers the text of a statement that has a name, because pgx accepts
@@ -87,12 +90,13 @@ func preparedTexts(conn *pgx.Conn) map[string]string {
 
 // checkStatement returns the context with which pgx sends a statement, or fails to.
 func checkStatement(ctx context.Context, conn *pgx.Conn, statement string) context.Context {
-	taker, taken := conn.PgConn().CustomData()[takerKey].(context.Context)
-	if !taken {
-		return ctx
+	data := conn.PgConn().CustomData()
+	var refusal error
+	if taker, taken := data[takerKey].(context.Context); taken {
+		refusal = handlertx.CheckOutside(ctx, taker, textOfPrepared(conn, statement), guardedConn{conn})
+	} else if tx, exists := data[txKey].(*handlerTx); exists {
+		refusal = tx.admitThroughConn(statement)
 	}
-
-	refusal := handlertx.CheckOutside(ctx, taker, textOfPrepared(conn, statement), writes)
 	if refusal == nil {
 		return ctx
 	}
@@ -111,8 +115,26 @@ func textOfPrepared(conn *pgx.Conn, statement string) string {
 	return statement
 }
 
-func writes(statement string) bool {
+// A guardedConn is a connection that a handler uses beside its transaction.
+type guardedConn struct{ conn *pgx.Conn }
+
+// Writes implements handlertx.Pool.
+func (guardedConn) Writes(statement string) bool {
 	return sqlscan.AccessOf(schema.PostgreSQL, statement) == sqlscan.Writes
+}
+
+// Uses implements handlertx.Pool. Each connection has its own catalog, because copies of one guarded
+// configuration may lead to different databases.
+func (c guardedConn) Uses(ctx context.Context, statement string) (uses []writeback.Use, known bool, err error) {
+	data := c.conn.PgConn().CustomData()
+	catalog, exists := data[catalogKey].(*sqlscan.Catalog)
+	if !exists {
+		catalog = new(sqlscan.Catalog)
+		data[catalogKey] = catalog
+	}
+
+	uses, err = catalog.Uses(ctx, schema.PostgreSQL, statement, catalogOf(c))
+	return uses, true, err
 }
 
 // A refusedContext has ended. Its error is the refusal, because pgx returns that, and not the cause.

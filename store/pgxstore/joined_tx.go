@@ -80,7 +80,7 @@ func (a *access) BeginTx(ctx context.Context, o pgx.TxOptions) (pgx.Tx, error) {
 	case "", pgx.ReadUncommitted, pgx.ReadCommitted: // every transaction has that much
 		return a.Begin(ctx)
 	}
-	level := a.tx.t.store.config.Isolation
+	level := a.tx.t.store.chosenLevel(&a.tx.t.writeBack)
 	if level == "" {
 		if err := a.QueryRow(ctx, "SHOW transaction_isolation").Scan(&level); err != nil {
 			return nil, err

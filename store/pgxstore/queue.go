@@ -82,7 +82,7 @@ func reach(tx pgx.Tx) (target pgx.Tx, endUse func(), err error) {
 func (tx *handlerTx) append(ctx context.Context, index int, s yekbar.Statement) error {
 	s, err := rewrite(ctx, tx.conn, s)
 	if err == nil {
-		err = tx.allow([]string{s.SQL})
+		_, err = tx.allow(s.SQL, false /* canChange */)
 	}
 	if err != nil {
 		return err

@@ -42,11 +42,11 @@ func sendTogether(ctx context.Context, to pgx.Tx, what string, ss []yekbar.State
 
 // sendAfterQueue is sendTogether for the store's own transaction.
 func (tx *handlerTx) sendAfterQueue(ctx context.Context, what string, ss []yekbar.Statement, read func(nextRows) error) error {
-	sqls := make([]string, len(ss))
+	qs := make([]*pgx.QueuedQuery, len(ss))
 	for i, s := range ss {
-		sqls[i] = s.SQL
+		qs[i] = &pgx.QueuedQuery{SQL: s.SQL}
 	}
-	if err := tx.useWithoutFlush(sqls); err != nil {
+	if err := tx.useWithoutFlush(qs); err != nil {
 		return statementError(ctx, what, err)
 	}
 	defer tx.mu.Unlock()

@@ -14,7 +14,6 @@ import (
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/run/gather"
 	"github.com/yekbar-go/yekbar/internal/run/handlertx"
-	"github.com/yekbar-go/yekbar/internal/sql/sqlerror"
 	"github.com/yekbar-go/yekbar/internal/sql/sqlsession"
 	"github.com/yekbar-go/yekbar/internal/storage"
 	"github.com/yekbar-go/yekbar/internal/storage/outboxtable"
@@ -76,8 +75,11 @@ type backend struct {
 	installation   atomic.Pointer[string]    // nil until it was read
 	noStandbyUntil atomic.Pointer[time.Time] // see standbyMemory
 	sessions       sqlsession.Pool           // the unusual settings of MariaDB's or MySQL's sessions
+	plainLevel     atomic.Pointer[string]    // see serverLevel
 	catalogs       sqlscan.Catalogs
 	otherPools     otherPools
+
+	protectors sqlscan.Protectors // for InTx
 
 	// Transactions that have lost their connections.
 	orphans    orphans
@@ -119,11 +121,8 @@ func (s *backend) init(db *sql.DB, d Dialect, c Config) {
 		if d != SQLite {
 			g.OverNetwork()
 		}
-		if d == MariaDB {
-			g.mariaDB.Store(true)
-		}
-		if d == SQLite {
-			g.sqlite.Store(true)
+		if slices.Contains(schema.Dialects(), d) {
+			g.dialect.Store(&d)
 		}
 	} else {
 		s.writer = newWriter()
@@ -177,15 +176,12 @@ func (s *backend) AttemptStatements(ctx context.Context, claims []yekbar.Claim, 
 // attempt makes one transaction: BEGIN, the claims, handle, COMMIT. If no claim
 // is new, it doesn't call handle and rolls back.
 func (s *backend) attempt(ctx context.Context, claims []yekbar.Claim, handle func(t *transaction, fresh []int) error) ([]yekbar.Claimed, error) {
-	options := beginOptions{
-		isolation:   s.cfg.isolation(),
-		writeBack:   s.watchWriteBack(ctx),
-		wait:        longestWait(claims),
-		claimsFirst: true,
-	}
+	options := s.handlerOptions(ctx)
+	options.wait = longestWait(claims)
+	options.claimsFirst = true
 
 	var claimed []yekbar.Claimed
-	err := s.inTx(ctx, options, func(t *transaction) (commit bool, err error) {
+	err := s.inHandlerTx(ctx, options, func(t *transaction) (commit bool, err error) {
 		claimed, err = t.claim(claims, yekbar.StateApplied)
 		if err != nil {
 			return false, err
@@ -208,14 +204,13 @@ func (s *backend) attempt(ctx context.Context, claims []yekbar.Claim, handle fun
 			return false, err
 		}
 
-		if err := t.writeBack.ReadCatalog(&s.catalogs, claims[0].Consumer, t.readCatalog); err != nil {
+		if err := t.useCatalog(claims[0].Consumer); err != nil {
 			return false, err
 		}
 
 		return true, handle(t, fresh)
 	})
 	if err != nil {
-		options.writeBack.Failed(sqlerror.StateOrNumber(err))
 		return nil, err
 	}
 	return claimed, nil
@@ -254,19 +249,32 @@ func freshOf(claimed []yekbar.Claimed) []int {
 	return fresh
 }
 
-// InTx implements yekbar.Store: it runs fn in a transaction without a claim,
-// under the same rules as a handler. But fn runs only once, so its isolation level
-// is never raised: read with FOR UPDATE before you write back.
+// InTx implements yekbar.Store: it runs fn in a transaction without a claim, under the same rules
+// as a handler. So fn may run again.
 //
 // In a handler of this store, fn may only read: see yekbar.ErrOutside.
 func (s *backend) InTx(ctx context.Context, fn func(ctx context.Context, tx *sql.Tx) error) error {
-	options := beginOptions{isolation: s.cfg.isolation(), wait: defaultWait}
-	return s.inTx(ctx, options, func(t *transaction) (commit bool, err error) {
+	if handlertx.InHandlerOver(ctx, s.db) {
+		return s.unclaimedTx(ctx, beginOptions{forHandler: true}, ctx, fn)
+	}
+
+	return s.protectors.InTx(ctx, fn, func(ctx context.Context, fn func(context.Context, *sql.Tx) error) error {
+		return s.unclaimedTx(ctx, s.handlerOptions(ctx), nil, fn)
+	})
+}
+
+// unclaimedTx is one transaction of InTx. beside is the context of the handler that has called InTx, or nil.
+func (s *backend) unclaimedTx(ctx context.Context, o beginOptions, beside context.Context, fn func(context.Context, *sql.Tx) error) error {
+	o.wait = defaultWait
+	return s.inHandlerTx(ctx, o, func(t *transaction) (commit bool, err error) {
 		if err := t.identify(); err != nil {
 			return false, err
 		}
-		if t.guard != nil && handlertx.InHandlerOver(ctx, s.db) {
-			t.guard.beside = ctx
+		if err := t.useCatalog(""); err != nil {
+			return false, err
+		}
+		if t.guard != nil {
+			t.guard.beside = beside
 		}
 		return true, t.offer(ctx, func(ctx context.Context) error { return fn(ctx, t.tx) })
 	})

@@ -2,6 +2,7 @@ package sqlstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -54,7 +55,7 @@ func DB(ctx context.Context, tx *sql.Tx) *sql.DB {
 
 // share returns the transaction as DB and From use it.
 func (t *transaction) share() *txdb.SharedTx {
-	isolation := t.store.cfg.isolation() // a raised level may not last until the next message
+	isolation := cmp.Or(t.chosenLevel(), sql.LevelReadCommitted) // a raised level may not last until the next message
 	if t.store.dialect == SQLite {
 		isolation = sql.LevelSerializable
 	}

@@ -115,9 +115,33 @@ func (q Querier) target(ctx context.Context, text string) (context.Context, *sql
 	return ctx, q.pool, err
 }
 
-func (q Querier) askPool(ctx context.Context, query string) (answer string, err error) {
-	err = q.pool.QueryRowContext(ctx, query).Scan(&answer)
-	return answer, err
+func (q Querier) askPool(ctx context.Context, query string) (all [][]string, err error) {
+	rows, err := q.pool.QueryContext(ctx, query)
+	err = each(rows, err, func(rows *sql.Rows) error {
+		columns, err := rows.Columns()
+		if err != nil {
+			return err
+		}
+
+		row := make([]string, len(columns))
+		targets := make([]any, len(columns))
+		for i := range row {
+			targets[i] = textOrNull{&row[i]}
+		}
+		all = append(all, row)
+		return rows.Scan(targets...)
+	})
+	return all, err
+}
+
+// A textOrNull scans any value into a string. NULL is "".
+type textOrNull struct{ to *string }
+
+func (t textOrNull) Scan(value any) error {
+	var s sql.NullString
+	err := s.Scan(value)
+	*t.to = s.String
+	return err
 }
 
 // offer calls the handler with a context in which From finds the transaction.

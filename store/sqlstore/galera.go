@@ -54,7 +54,7 @@ type galeraSession struct {
 // watchUserTx is called before a transaction that no store begins. It too may get claims
 // and messages for the outbox, through Store.Bind.
 func (c *guardConn) watchUserTx(ctx context.Context) error {
-	if !c.driver.mariaDB.Load() {
+	if !c.driver.has(MariaDB) {
 		return nil
 	}
 	err := c.setUpGalera(ctx)

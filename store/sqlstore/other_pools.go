@@ -1,12 +1,16 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
+	"database/sql"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/yekbar-go/yekbar/internal/run/handlertx"
+	"github.com/yekbar-go/yekbar/internal/run/writeback"
 	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
 )
 
@@ -59,7 +63,7 @@ type comparison struct {
 
 // SameDatabase is for handlertx.CheckOtherPool. It reports whether a pool leads to the store's
 // database, and remembers that. A pool that doesn't answer counts as one of another database.
-func (s *backend) SameDatabase(ctx context.Context, pool any, ask func(ctx context.Context, query string) (string, error)) bool {
+func (s *backend) SameDatabase(ctx context.Context, pool any, ask handlertx.Ask) bool {
 	c := s.otherPools.get(pool)
 	resting := c.tries >= quickTries && time.Since(c.triedAt) < retryPause
 	if c.decided || resting {
@@ -83,18 +87,36 @@ func (s *backend) OnlyReads(pool any, statement string) bool {
 	return access == sqlscan.Reads || (access == sqlscan.MayWrite && s.otherPools.get(pool).readOnly)
 }
 
-func (s *backend) isReadOnly(ctx context.Context, ask func(context.Context, string) (string, error)) (_ bool, err error) {
+// UsesOverPool is for handlertx.
+func (s *backend) UsesOverPool(ctx context.Context, statement string, ask handlertx.Ask) ([]writeback.Use, error) {
+	var asker sqlscan.Asker
+	if f := s.flavor.Load(); ask != nil && (f == nil || f.vitess == nil) {
+		asker = ask
+	}
+	return s.catalogs.Of("").Uses(ctx, s.dialect, statement, asker)
+}
+
+// askValue returns the only value of a query.
+func askValue(ctx context.Context, ask handlertx.Ask, query string) (string, error) {
+	rows, err := ask(ctx, query)
+	if err != nil || len(rows) == 0 {
+		return "", cmp.Or(err, sql.ErrNoRows)
+	}
+	return rows[0][0], nil
+}
+
+func (s *backend) isReadOnly(ctx context.Context, ask handlertx.Ask) (_ bool, err error) {
 	for _, query := range readOnlyQueries[s.dialect] {
 		var setting string
-		if setting, err = ask(ctx, query); err == nil {
+		if setting, err = askValue(ctx, ask, query); err == nil {
 			return strings.EqualFold(setting, "on") || setting == "1", nil
 		}
 	}
 	return false, err
 }
 
-func (s *backend) comparePlaces(ctx context.Context, ask func(context.Context, string) (string, error)) (same bool, err error) {
-	place, err := ask(ctx, placeQueries[s.dialect])
+func (s *backend) comparePlaces(ctx context.Context, ask handlertx.Ask) (same bool, err error) {
+	place, err := askValue(ctx, ask, placeQueries[s.dialect])
 	if err != nil || place == "" {
 		return false, err
 	}

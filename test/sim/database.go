@@ -473,7 +473,7 @@ func (w *world) transactionFailed(ids []string, err error, took time.Duration) {
 		if lost {
 			e.losses++
 		}
-		transient := errors.Is(err, yekbar.ErrTransient) && !w.costsNoAttempt(id, err)
+		transient := errors.Is(err, yekbar.ErrTransient) && !errors.Is(err, errConflict)
 		if took >= timeout || transient || lost && e.losses > 2 {
 			e.failures++
 		}

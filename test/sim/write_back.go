@@ -2,39 +2,45 @@ package sim
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/storage/sqlscan"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
-// Neither memstore nor SQLite can lose an update. So the simulation keeps one more row itself, and
-// treats it as PostgreSQL would. A third of the handlers read that row and write it back. Another third
-// take a lock and then count, which is wrong in a snapshot.
+// Neither memstore nor SQLite can lose an update. So the simulation keeps one more row and one more table
+// itself, and treats them as PostgreSQL would. Most handlers use them, each in one of the ways of
+// useCounter.
 
-// A counter is that row.
+// A counter is that row and that table.
 type counter struct {
-	value  int
-	writes int // how many handlers have added 1 to the value
+	value int
+	seats int // each is numbered by the count that its handler has seen
 
-	open      map[any]*counterTx   // by transaction
-	firstLoss map[string]time.Time // by ID: when its message first had a conflict
+	open map[any]*counterTx // by transaction
 }
 
 // A counterTx is what a transaction has done with the counter.
 type counterTx struct {
 	watch    sqlscan.WriteBack
-	snapshot int // the counter's value at BEGIN
-	value    int // as the transaction has written it
-	writes   int
+	snapshot counter // at BEGIN
+
+	read   int  // the value that it has read first
+	locked bool // that read had a lock
+	writes int
+
+	counted int // the seats that it has counted first
+	seats   int
 }
 
-// errConflict is no message's failure, unless it goes on for as long as a handler may take.
+func (c *counterTx) hasSnapshot() bool { return c.watch.Raised() != sql.LevelDefault }
+
+// errConflict is no message's failure.
 var errConflict = fmt.Errorf("%w: could not serialize access", yekbar.ErrTransient)
 
 // beginCounter is called before BEGIN. It returns nil if the run has no counter.
@@ -45,7 +51,7 @@ func (s store) beginCounter(ctx context.Context) *counterTx {
 	}
 
 	c := &counterTx{watch: sqlscan.WatchWriteBack(ctx, schema.PostgreSQL, false)}
-	s.p.locked(func() { c.snapshot = s.p.counter.value })
+	s.p.locked(func() { c.snapshot = s.p.counter })
 	return c
 }
 
@@ -74,74 +80,90 @@ func (w *world) useCounter(tx any, name string) (end func(error), err error) {
 	}
 
 	serial, _ := strconv.Atoi(name[1:]) // a name is a letter and a number
-	switch serial % 3 {
+	switch serial % 6 {
 	case 0:
 		err = w.writeBack(c)
 	case 1:
 		err = w.lockAndCount(c, name)
+	case 2:
+		err = errors.Join(c.watch.Admit("SELECT id FROM orders FOR UPDATE"), w.writeBack(c))
+	case 3:
+		err = w.countAndInsert(c)
 	}
 	return end, err
 }
 
+// seenBy returns the counter as a read of the transaction finds it. It needs the lock.
+func (w *world) seenBy(c *counterTx) counter {
+	if c.hasSnapshot() {
+		return c.snapshot
+	}
+	return w.counter
+}
+
 func (w *world) writeBack(c *counterTx) error {
-	err := errors.Join(c.watch.Admit("SELECT value FROM counter"), c.watch.Admit("UPDATE counter SET value = $1"))
-	if err != nil {
+	const query = "SELECT value FROM counter"
+	sent, err := c.watch.AdmitQuery(query)
+	if err := errors.Join(err, c.watch.Admit("UPDATE counter SET value = $1")); err != nil {
 		return err
 	}
 
 	w.locked(func() {
-		switch {
-		case c.writes > 0:
-		case c.watch.Raised():
-			c.value = c.snapshot
-		default:
-			c.value = w.counter.value
+		if c.writes == 0 {
+			c.read = w.seenBy(c).value
+			c.locked = sent != query
 		}
-		c.value++
 		c.writes++
 	})
 	return nil
 }
 
 func (w *world) lockAndCount(c *counterTx, name string) error {
-	err := errors.Join(c.watch.Admit("SELECT id FROM shows FOR UPDATE"), c.watch.Admit("SELECT count(*) FROM seats"))
-	if err == nil && c.watch.Raised() {
+	err := errors.Join(c.watch.Admit("SELECT id FROM shows FOR UPDATE"), c.watch.Admit("SELECT count(*) FROM tickets"))
+	if err == nil && c.hasSnapshot() {
 		w.locked(func() { w.violate("snapshot", "%s counts in a snapshot that is older than its lock", name) })
 	}
 	return err
 }
 
-// commitCounter is called at COMMIT. c may be nil.
-func (w *world) commitCounter(c *counterTx) (err error) {
-	if c == nil || c.writes == 0 {
-		return nil
+func (w *world) countAndInsert(c *counterTx) error {
+	if err := errors.Join(c.watch.Admit("SELECT count(*) FROM seats"), c.watch.Admit("INSERT INTO seats VALUES ($1)")); err != nil {
+		return err
 	}
 
 	w.locked(func() {
-		if c.watch.Raised() && w.counter.value != c.snapshot {
+		if c.seats == 0 {
+			c.counted = w.seenBy(c).seats
+		}
+		c.seats++
+	})
+	return nil
+}
+
+// commitCounter is called at COMMIT. c may be nil.
+func (w *world) commitCounter(c *counterTx) (err error) {
+	if c == nil {
+		return nil
+	}
+
+	// A read with a lock would have waited for the others. Here it just counts as coming after them.
+	w.locked(func() {
+		overwrites := c.writes > 0 && !c.locked && c.read != w.counter.value
+		missesSeats := c.seats > 0 && c.counted != w.counter.seats
+		switch {
+		case overwrites && c.hasSnapshot(), missesSeats && c.watch.Raised() == sql.LevelSerializable:
 			w.occurred("a handler that writes back has a conflict")
 			c.watch.Failed("40001")
 			err = errConflict
 			return
+		case overwrites:
+			w.violate("lost update", "a handler has read %d, and overwrites %d", c.read, w.counter.value)
+		case missesSeats:
+			w.violate("missed row", "a handler has counted %d seats, and inserts after %d", c.counted, w.counter.seats)
 		}
 
-		w.counter.value = c.value
-		w.counter.writes += c.writes
-		if w.counter.value != w.counter.writes {
-			w.violate("lost update", "the counter is %d after %d handlers have added 1", w.counter.value, w.counter.writes)
-		}
+		w.counter.value += c.writes
+		w.counter.seats += c.seats
 	})
 	return err
-}
-
-// costsNoAttempt reports whether a transaction of this message has only failed because of its
-// isolation level, so that the consumer must run it again by itself. It needs the lock.
-func (w *world) costsNoAttempt(id string, err error) bool {
-	if !errors.Is(err, errConflict) {
-		return false
-	}
-	if _, known := w.counter.firstLoss[id]; !known {
-		w.counter.firstLoss[id] = time.Now()
-	}
-	return time.Since(w.counter.firstLoss[id]) < timeout
 }

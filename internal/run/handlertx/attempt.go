@@ -41,8 +41,13 @@ type Timer interface {
 
 // Pools is the part of a store that recognises other pools to its database, and reads over them.
 type Pools interface {
-	SameDatabase(ctx context.Context, pool any, ask func(ctx context.Context, query string) (string, error)) bool
+	// SameDatabase reports whether another pool leads to the store's database.
+	SameDatabase(ctx context.Context, pool any, ask Ask) bool
+	// OnlyReads reports whether the text of a statement for such a pool shows no change.
 	OnlyReads(pool any, statement string) bool
+	// UsesOverPool returns what a statement for such a pool does with tables. If ask is nil, it goes
+	// by the text alone.
+	UsesOverPool(ctx context.Context, statement string, ask Ask) ([]writeback.Use, error)
 }
 
 // Begin returns the context for the store. watch learns of the handler's reads through a pool. The

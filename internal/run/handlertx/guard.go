@@ -3,6 +3,8 @@ package handlertx
 import (
 	"context"
 	"fmt"
+
+	"github.com/yekbar-go/yekbar/internal/run/writeback"
 )
 
 // Outside implements yekbar.Outside.
@@ -51,21 +53,46 @@ func InHandlerOver(ctx context.Context, pool any) bool {
 	return false
 }
 
+// A Pool is the guard of a pool, at one of its connections.
+type Pool interface {
+	// Writes reports whether the text of a statement shows a change.
+	Writes(statement string) bool
+	// Uses returns what a statement does with tables, also in its routines. It may ask the connection's
+	// catalog. known is false if the guard doesn't know its database's dialect.
+	Uses(ctx context.Context, statement string) (uses []writeback.Use, known bool, err error)
+}
+
 // CheckOutside is called by the guard of a pool before each statement. The guard sends the
 // statement only if there is no error.
 //
 // ctx is the statement's context. from is the context with which its transaction was begun, or its
 // connection was taken. Unless one of them belongs to a running handler, CheckOutside does nothing.
-// Otherwise it calls writes, and refuses a statement that writes with [ErrOutside].
-func CheckOutside(ctx, from context.Context, statement string, writes func(statement string) bool) error {
+// Otherwise it refuses a statement that writes with [ErrOutside].
+func CheckOutside(ctx, from context.Context, statement string, pool Pool) error {
 	a := attemptOnPool(ctx, from)
 	switch {
 	case a == nil:
 		return nil
-	case writes(statement):
+	case pool.Writes(statement):
 		return a.refuse(errUsedPool)
 	}
-	return a.readOutside(statement)
+
+	uses, known, err := pool.Uses(Outside(ctx), statement)
+	if !known {
+		uses, err = a.pools.UsesOverPool(ctx, statement, nil)
+	}
+	if err != nil {
+		return err
+	}
+	return a.readOutside(uses, errUsedPool)
+}
+
+// An Ask sends a query without parameters to a pool, and returns its rows. NULL is "".
+type Ask func(ctx context.Context, query string) ([][]string, error)
+
+// AskCatalog implements sqlscan.Asker.
+func (ask Ask) AskCatalog(ctx context.Context, query string) ([][]string, error) {
+	return ask(ctx, query)
 }
 
 // CheckOtherPool is called by the function From of a store, before a statement that [Join] has
@@ -73,8 +100,8 @@ func CheckOutside(ctx, from context.Context, statement string, writes func(state
 // that may write with [ErrOutside]. The pool needs no guard for that.
 //
 // ctx is the statement's context, and from is the one that From got. statement is the SQL text, or
-// "" if that is unknown. ask sends a query to the pool, and returns its one text. It is rarely called.
-func CheckOtherPool(ctx, from context.Context, pool any, ask func(ctx context.Context, query string) (string, error), statement string) error {
+// "" if that is unknown. ask is rarely called.
+func CheckOtherPool(ctx, from context.Context, pool any, ask Ask, statement string) error {
 	a := attemptOnPool(ctx, from)
 	switch {
 	case a == nil || !a.pools.SameDatabase(Outside(ctx), pool, ask):
@@ -82,7 +109,12 @@ func CheckOtherPool(ctx, from context.Context, pool any, ask func(ctx context.Co
 	case !a.pools.OnlyReads(pool, statement):
 		return a.refuse(errUsedOtherPool)
 	}
-	return a.readOutside(statement)
+
+	uses, err := a.pools.UsesOverPool(Outside(ctx), statement, ask)
+	if err != nil {
+		return err
+	}
+	return a.readOutside(uses, errUsedOtherPool)
 }
 
 var (
@@ -115,9 +147,16 @@ func guardedAttempt(ctx context.Context) *Attempt {
 	return a
 }
 
-// readOutside gets each statement that the running handler may send to a pool, before it is sent.
-// An error refuses the statement. Several goroutines may call it at once, also twice for one statement.
-func (a *Attempt) readOutside(statement string) error { return a.watch.ReadOverPool(statement) }
+// readOutside gets each query that the running handler may send to a pool, before it is sent. An error
+// refuses it. Several goroutines may call it at once, also twice for one statement.
+func (a *Attempt) readOutside(uses []writeback.Use, refusal error) error {
+	for i := range uses {
+		if uses[i].Writes() {
+			return a.refuse(fmt.Errorf("%w; %q runs code that may write", refusal, uses[i].Statement))
+		}
+	}
+	return a.watch.ReadOverPool(uses)
+}
 
 // refuse returns refusal, and remembers it for CheckRefusal.
 func (a *Attempt) refuse(refusal error) error {

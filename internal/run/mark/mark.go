@@ -18,6 +18,8 @@ var (
 	ErrOwnRecord = errors.New("a record of Yekbar's own failed")
 	// ErrEntityBusy marks an ErrInFlight that is about another message of the entity, and not about a copy.
 	ErrEntityBusy = errors.New("another message of the entity is being handled")
+	// ErrStarved marks the error of a transaction that has lost to other transactions again and again.
+	ErrStarved = errors.New("the transaction always loses to others")
 	// ErrStarting marks the error of a part that is not ready because it is still starting.
 	ErrStarting = errors.New("the checks of the start have not passed yet")
 )

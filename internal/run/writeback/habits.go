@@ -5,30 +5,35 @@ import (
 	"sync/atomic"
 )
 
+// A Need describes the transaction that a message needs.
+type Need struct {
+	Level Level
+
+	// Alone says that the message can't be in a batch. Its handler reads through a pool, where it
+	// wouldn't see the changes of the batch's earlier messages.
+	Alone bool
+}
+
 // Habits remember what the messages of one consumer have needed, by their type. A habit is only a
 // guess for the next message, whose transaction is watched like any other. The zero value is ready
 // for use.
 type Habits struct {
 	learned atomic.Bool // byType has had an entry; most consumers never need one
 
-	mu          sync.Mutex
-	byType      map[string]habit
-	writtenBack tables // by any message
+	mu     sync.Mutex
+	byType map[string]habit
 }
 
 type habit struct {
 	need   Need
-	unused int // commits in a row that had the raised level without a need for it
+	unused int // commits in a row that had the level without a need for it
 }
 
 const (
 	// maxTypes bounds the memory, because producers choose the types. Further types share one habit.
 	maxTypes = 1000
 
-	// maxTables does the same for handlers that make up the names of their tables.
-	maxTables = 100
-
-	// maxUnused ends the habit of a handler that seldom writes back. Its other messages then run
+	// maxUnused ends the habit of a handler that seldom needs its level. Its other messages then run
 	// without conflicts, and at most one in this many runs twice.
 	maxUnused = 100
 )
@@ -61,39 +66,25 @@ func (h *Habits) Learn(messageType string, n Need) {
 	h.learned.Store(true)
 }
 
-// Committed notes a message that was applied at the raised level.
-func (h *Habits) Committed(messageType string, wroteBack bool) {
+// committed notes a message that was applied at the level had, and would have done with needed.
+func (h *Habits) committed(messageType string, had, needed Level) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
 	key := h.key(messageType)
-	known := h.byType[key]
-	if known.need.Level != Raised {
+	known, exists := h.byType[key]
+	if !exists {
 		return
 	}
 
+	// A message that has lost too often tries locks. If they protect it, they are the new habit.
+	locksHelp := had == Locking && needed == Locking
 	known.unused++
-	switch {
-	case wroteBack:
+	if needed == known.need.Level || locksHelp || known.unused >= maxUnused {
+		known.need.Level = needed
 		known.unused = 0
-	case known.unused >= maxUnused:
-		known.need.Level = Usual
 	}
 	h.byType[key] = known
-}
-
-func (h *Habits) noteWrittenBack(table string) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if len(h.writtenBack) < maxTables {
-		h.writtenBack.add([]string{table})
-	}
-}
-
-func (h *Habits) wereWrittenBack(names []string) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.writtenBack.hasAll(names)
 }
 
 func (h *Habits) key(messageType string) string {

@@ -13,12 +13,16 @@ func TestAHabitBelongsToItsTypeAndEndsUnused(t *testing.T) {
 	}
 
 	for i := range 2*maxUnused - 1 {
-		h.Committed("placed", i == maxUnused-1)
+		needed := Usual
+		if i == maxUnused-1 {
+			needed = Raised
+		}
+		h.committed("placed", Raised, needed)
 		if h.Need("placed").Level != Raised {
 			t.Fatalf("the habit has ended after %d commits", i+1)
 		}
 	}
-	h.Committed("placed", false)
+	h.committed("placed", Raised, Usual)
 	if h.Need("placed").Level != Usual {
 		t.Error("the habit stays although no message needs it")
 	}

@@ -37,17 +37,17 @@ func contend(t *testing.T, processes, rows int) (calls float64, took time.Durati
 
 		began := time.Now()
 		var all sync.WaitGroup
-		turns := make([]Turns, processes)
+		ofProcess := make([]turns, processes)
 		for i := range processes * handlers {
-			own := &turns[i%processes]
+			own := &ofProcess[i%processes]
 			choice := rand.New(rand.NewPCG(3, uint64(i)))
 			all.Go(func() {
 				for range each {
 					row := choice.IntN(rows)
-					for own.Take(t.Context()); !try(row); own.Take(t.Context()) {
-						own.Lose(t.Context(), transaction)
+					for own.take(t.Context(), false); !try(row); own.take(t.Context(), false) {
+						own.lose(t.Context(), transaction)
 					}
-					own.Win(transaction)
+					own.win(transaction)
 				}
 			})
 		}
@@ -78,13 +78,13 @@ func TestTurnsKeepConflictsRare(t *testing.T) {
 
 func TestAHangingHandlerHoldsUpNobodyForLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		turns := Turns{room: commitsPerConflict}
-		turns.Take(t.Context())
+		limit := turns{room: commitsPerConflict}
+		limit.take(t.Context(), false)
 
 		began := time.Now()
 		for range 100 {
-			turns.Take(t.Context())
-			turns.End()
+			limit.take(t.Context(), false)
+			limit.end()
 		}
 		if waited := time.Since(began); waited != minStall {
 			t.Errorf("100 transactions have waited for %v, want %v", waited, minStall)
@@ -93,15 +93,71 @@ func TestAHangingHandlerHoldsUpNobodyForLong(t *testing.T) {
 }
 
 func TestAWaitForATurnEndsWithItsContext(t *testing.T) {
-	turns := Turns{room: commitsPerConflict, usual: time.Hour}
-	turns.Take(t.Context())
+	limit := turns{room: commitsPerConflict, usual: time.Hour}
+	limit.take(t.Context(), false)
 
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	turns.Take(ended)
-	turns.End()
-	turns.End()
-	if turns.running != 0 || len(turns.waiting) != 0 {
-		t.Errorf("%d turns run, and %d wait", turns.running, len(turns.waiting))
+	limit.take(ended, false)
+	limit.end()
+	limit.end()
+	if limit.running != 0 || len(limit.waiting) != 0 {
+		t.Errorf("%d turns run, and %d wait", limit.running, len(limit.waiting))
 	}
+}
+
+func TestADeadlockHalvesTheLimitForAWhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var limit turns
+		for range 16 {
+			limit.take(t.Context(), false)
+		}
+		limit.deadlock(t.Context(), time.Second)
+
+		gaveWay := 0
+		for ; limit.mustGiveWay(); gaveWay++ {
+			limit.end()
+		}
+		if gaveWay != 7 || limit.limit() != 8 {
+			t.Errorf("%d transactions have given way, and the limit is %d; want 7 and 8", gaveWay, limit.limit())
+		}
+
+		commit := func() {
+			for range commitsPerConflict {
+				limit.win(time.Millisecond)
+				limit.take(t.Context(), false)
+			}
+		}
+		commit()
+		held := limit.limit()
+		<-time.After(holdFactor * time.Second)
+		commit()
+		if held != 8 || limit.limit() != 9 {
+			t.Errorf("commits have made the limit %d, and later %d; want 8 and 9", held, limit.limit())
+		}
+	})
+}
+
+func TestASoloTurnHasNoNeighbours(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var limit turns
+		limit.take(t.Context(), false)
+
+		begun := make(chan bool, 2)
+		for _, solo := range []bool{true, false} {
+			go func() {
+				limit.take(t.Context(), solo)
+				begun <- solo
+			}()
+			synctest.Wait()
+		}
+
+		for _, wantSolo := range []bool{true, false} {
+			limit.end()
+			synctest.Wait()
+			if len(begun) != 1 || <-begun != wantSolo {
+				t.Fatalf("the next turn is not the only one, or has not solo = %v", wantSolo)
+			}
+		}
+	})
 }

@@ -1,54 +1,13 @@
 package writeback
 
 import (
+	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
 	"sync"
-)
-
-// A Level says how a transaction is isolated, and when a Watch judges it.
-type Level uint8
-
-const (
-	// Usual is the store's usual isolation level. The transaction is stopped before it writes back.
-	Usual Level = iota
-
-	// Raised is the level at which the database prevents lost updates. The transaction is stopped
-	// before it reads after a lock.
-	Raised
-
-	// OwnLocks is the usual isolation level, for a handler that was stopped at Raised. It may take
-	// its lock only after it has written back, so it is judged when it has returned.
-	OwnLocks
-)
-
-// A Need describes the transaction that a message needs.
-type Need struct {
-	Level Level
-
-	// Alone says that the message can't be in a batch. Its handler reads through a pool, where it
-	// wouldn't see the changes of the batch's earlier messages.
-	Alone bool
-}
-
-// A Protection says how a database prevents lost updates.
-type Protection uint8
-
-const (
-	// Chosen means that the user has set the isolation level, so it never changes.
-	Chosen Protection = iota
-
-	// OneWriter is SQLite's protection: only one transaction writes at a time.
-	OneWriter
-
-	// Snapshot is PostgreSQL's REPEATABLE READ: an update fails if its row has changed since the
-	// transaction began. So it also protects a read through a pool.
-	Snapshot
-
-	// ReadLocks is the SERIALIZABLE of MariaDB and MySQL: each read of the transaction locks its rows.
-	ReadLocks
 )
 
 // A Cause says why a transaction must run again.
@@ -58,7 +17,9 @@ const (
 	None       Cause = iota
 	OtherNeed        // a message needs another transaction
 	Conflict         // another transaction has changed the same rows
-	HiddenRows       // a unique key has shown a row that the snapshot may lack
+	Deadlock         // the database has ended it, because transactions waited for each other
+	GaveWay          // after a deadlock of others, too many transactions were running
+	HiddenRows       // a unique key has shown a row that the handler's reads may have missed
 )
 
 // AllMessages is the Verdict.Message of a handler that gets all messages of its transaction at once.
@@ -71,26 +32,15 @@ type Verdict struct {
 	Message int  // for OtherNeed: the argument of BeginMessage, or AllMessages
 }
 
-// Errors are the errors with which a Watch stops a handler. They wrap errors of the root package,
-// which this package can't import.
-type Errors struct {
-	Rerun    error // the transaction runs again
-	PoolRead error // no level protects the handler's read through a pool
-}
+// A plan describes a transaction that is about to begin.
+type plan struct {
+	*Protector
+	level Level
+	batch bool
 
-// A Plan describes a transaction that is about to begin.
-type Plan struct {
-	Level  Level
-	Batch  bool // it has several messages
-	Errors *Errors
-
-	// These belong to the consumer.
-	Habits *Habits
-	Turns  *Turns
-
-	// SawHiddenRows says that the previous transaction has ended with HiddenRows. If the handler
+	// sawHiddenRows says that an earlier transaction has ended with HiddenRows. If the handler
 	// violates a unique key again, that is its own business.
-	SawHiddenRows bool
+	sawHiddenRows bool
 }
 
 // A Watch follows the statements of one transaction. The consumer owns it, and the store finds it
@@ -99,27 +49,29 @@ type Plan struct {
 // It is safe for concurrent use.
 type Watch struct {
 	ctx  watchContext
-	plan Plan
+	plan plan
 
 	mu         sync.Mutex
+	connected  bool
 	protection Protection
-	uses       func(sql string) []Use // nil until Connect
+	early      []Use // the handler has sent them to a pool before the transaction began
 
-	early       []string // statements that the handler has sent to a pool before the transaction began
-	earlyTables tables   // the tables that they read
+	// These fields are about the current message.
+	message int
+	history history
+	finding finding
+	failure error
 
-	message       int
-	history       history // of the current message
-	failure       error   // of the current message
-	changed       tables  // in a batch, the tables that the current message has changed
-	changedBefore tables  // those that the earlier messages have changed
+	changed       names // in a batch, the tables that the messages have changed
+	changedBefore int   // how many of them the earlier messages have changed
 
-	wroteBack bool // a message has needed the raised level
+	last      string  // the handler's last statement before the verdict
+	strongest finding // of all messages that have ended
 	verdict   Verdict
 }
 
-// Begin prepares the Watch, and returns the context for the store.
-func (w *Watch) Begin(ctx context.Context, p Plan) context.Context {
+// begin prepares the Watch, and returns the context for the store.
+func (w *Watch) begin(ctx context.Context, p plan) context.Context {
 	w.plan = p
 	w.message = AllMessages
 	w.ctx = watchContext{ctx, w}
@@ -150,41 +102,38 @@ func From(ctx context.Context) *Watch {
 // RunsAgain reports whether the transaction that ctx belongs to was stopped, and will run again.
 func RunsAgain(ctx context.Context) bool {
 	w := From(ctx)
-	if w == nil {
-		return false
-	}
-	verdict, _ := w.Result()
-	return verdict.Cause != None
+	return w != nil && w.Verdict().Cause != None
 }
+
+// Isolation returns the level that the user has chosen for the consumer.
+func (w *Watch) Isolation() sql.IsolationLevel { return w.plan.config.Isolation }
 
 // Connect is called by the store before BEGIN. It returns the level that the transaction must have.
-// uses reads a text in the database's dialect.
-func (w *Watch) Connect(p Protection, uses func(sql string) []Use) Level {
+func (w *Watch) Connect(p Protection) Level {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.connected = true
 	w.protection = p
-	w.uses = uses
-
-	for _, sql := range w.early {
-		w.earlyTables.add(w.tablesReadBy(sql))
-	}
-	w.early = nil
-	return w.plan.Level
+	w.resetHistory()
+	return w.plan.level
 }
 
-func (w *Watch) tablesReadBy(sql string) (names []string) {
-	for _, u := range w.uses(sql) {
-		names = slices.Concat(names, u.Reads, u.LockedReads)
+func (w *Watch) resetHistory() {
+	w.history = history{}
+	for i := range w.early {
+		w.history.addOverPool(&w.early[i], beforeTransaction)
 	}
-	return names
 }
 
-// Crowded reports whether the consumer's next transaction at the raised level may have to wait.
-func (w *Watch) Crowded() bool { return w.plan.Turns.crowded() }
+// NeedsTables reports whether a decision can depend on the tables of the handler's statements.
+func (w *Watch) NeedsTables() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.protection == Snapshot || w.protection == ReadLocks || w.plan.batch || len(w.early) > 0
+}
 
-// WillWriteBack reports whether handlers have written all these tables back, so that this one probably
-// will. It is only for the protection ReadLocks.
-func (w *Watch) WillWriteBack(names []string) bool { return w.plan.Habits.wereWrittenBack(names) }
+// Crowded reports whether the consumer's next transaction at this level may have to wait.
+func (w *Watch) Crowded() bool { return w.plan.turnsAt(w.plan.level).crowded() }
 
 // BeginMessage is called before the handler gets one of the transaction's messages.
 func (w *Watch) BeginMessage(index int) {
@@ -193,96 +142,162 @@ func (w *Watch) BeginMessage(index int) {
 	w.message = index
 }
 
-// Admit is called before a statement of the handler is sent. After an error it must not be sent.
-func (w *Watch) Admit(u *Use) error {
+// Admit is called before a text of the handler is sent. After an error it must not be sent.
+//
+// canChange says that the store can send the text with a locking clause. It must then do so for the
+// tables in lock, which are among the reads of the first Use.
+func (w *Watch) Admit(uses []Use, canChange bool) (lock []string, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	if w.stopError() == nil {
-		w.history.add(u)
-		w.judgeStatement(u)
+	hasTables := false
+	for i := range uses {
+		u := &uses[i]
+		hasTables = hasTables || len(u.Reads) > 0 || u.Writes()
+		if w.stopError() != nil {
+			continue
+		}
+
+		mayLock := canChange && u.TakesLock
+		if mayLock {
+			lock = w.tablesToLock(u)
+		}
+		w.note(u, mayLock, lock)
 	}
 
 	// A handler that is stopped may still roll back to a savepoint, or release a lock of its session.
-	if !u.hasTables() {
-		return nil
+	if !hasTables {
+		return nil, nil
 	}
-	return w.stopError()
+	return lock, w.stopError()
 }
 
-func (w *Watch) judgeStatement(u *Use) {
-	h := &w.history
-	if w.plan.Batch {
-		w.changed.add(u.Updates)
-		w.changed.add(u.Inserts)
-	}
-	if w.protection == Chosen {
-		return
-	}
-
-	if table, found := w.unprotectedRead(u.Updates); found {
-		w.failure = fmt.Errorf("%w: it has read the table %s there, and its update could overwrite another message's change. "+
-			"Read in the transaction, or pass yekbar.Outside(ctx) to that read if the update doesn't depend on it", w.plan.Errors.PoolRead, table)
-		return
-	}
-
-	if table, found := h.unlocked.find(u.Updates); found && w.protection == ReadLocks {
-		w.plan.Habits.noteWrittenBack(table)
-	}
-
+// tablesToLock returns the tables of a query that the handler will probably write back.
+func (w *Watch) tablesToLock(u *Use) (lock names) {
+	writes := &w.plan.writes
 	switch {
-	case w.protection == OneWriter:
-	case w.plan.Level == Usual && h.needsRaise():
-		w.stopFor(Need{Level: Raised})
-	case w.plan.Level == Raised && h.readAfterLock:
-		w.stopFor(Need{Level: OwnLocks})
+	case w.plan.level == Locking:
+		for _, r := range u.Reads {
+			if known := writes.of(r.Table); known.writtenBack && r.takesLock(known) {
+				lock.add(r.Table)
+			}
+		}
+
+	// At SERIALIZABLE, MariaDB and MySQL give each SELECT a shared lock. The UPDATE that follows needs
+	// an exclusive one. If another transaction waits for the row by then, MariaDB sees a deadlock, and
+	// rolls that other transaction back. So the SELECT takes its exclusive lock at once. MySQL allows
+	// that only with the right to change the table, so an UPDATE must have named it.
+	case w.plan.level == Raised && w.protection == ReadLocks:
+		for _, r := range u.Reads {
+			if known := writes.named(r.Table); !known.writtenBack || !known.updated || r.Table == Any {
+				return nil
+			}
+			lock.add(r.Table)
+		}
+	}
+	return lock
+}
+
+// note adds a statement to the history, and judges it.
+func (w *Watch) note(u *Use, mayLock bool, lock []string) {
+	h := &w.history
+	p := &w.plan
+
+	// One deadlock of many waiting transactions leads to the next. So those beyond the new limit
+	// give their locks back before they ask for another.
+	holdsAndAsks := (h.locked || h.updated) && (u.Locks || len(u.Updates) > 0)
+	if holdsAndAsks && !p.batch && p.turnsAt(p.level).mustGiveWay() {
+		w.verdict = Verdict{Cause: GaveWay}
+		return
+	}
+
+	w.last = u.Statement
+	p.writes.note(u)
+	h.add(u, mayLock, lock)
+	if p.batch {
+		w.changed.add(u.Updates...)
+		w.changed.add(u.Inserts...)
+	}
+
+	if len(u.Updates) > 0 {
+		for _, r := range h.reads {
+			if r.updated && !r.Locked && r.Table != Any {
+				p.writes.noteWrittenBack(r.Table)
+			}
+		}
+	}
+	w.judge(false)
+}
+
+// judge stops a transaction that doesn't protect the statements so far.
+func (w *Watch) judge(ended bool) {
+	if r := unprotectedOverPool(&w.history, w.protection); r != nil {
+		w.failure = fmt.Errorf("%w: it has sent %q there, and then writes to that table, which another message may have changed meanwhile. "+
+			"Read in the transaction, or pass yekbar.Outside(ctx) to that read if the write doesn't depend on it", w.plan.config.Outside, r.statement)
+		return
+	}
+
+	w.finding = judge(&w.history, w.protection, w.plan.writes.of)
+	if level, must := w.finding.mustRerun(w.plan.level, w.protection, ended); must {
+		w.stopFor(Need{Level: level})
 	}
 }
 
-// unprotectedRead returns one of these tables, if the handler has read it where no level protects it.
-func (w *Watch) unprotectedRead(updated []string) (table string, found bool) {
-	if w.history.readAfterLock {
-		return "", false
-	}
-
-	table, found = w.earlyTables.find(updated)
-	if !found && w.protection == ReadLocks {
-		return w.history.overPool.find(updated)
-	}
-	return table, found
-}
-
-// ReadOverPool is called before the handler sends a statement to a pool. After an error, the
-// statement must not be sent.
-func (w *Watch) ReadOverPool(sql string) error {
+// ReadOverPool is called before the handler sends a text to a pool. After an error, the text must
+// not be sent.
+func (w *Watch) ReadOverPool(uses []Use) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
 	// A StatementHandler runs before its transaction.
-	if w.uses == nil {
-		w.early = append(w.early, sql)
+	if !w.connected {
+		w.early = append(w.early, uses...)
 		return nil
 	}
 
-	names := w.tablesReadBy(sql)
-	w.history.addOverPool(names)
-	if w.changedBefore.hasAny(names) {
-		w.stopFor(Need{Level: w.plan.Level, Alone: true})
-		return w.stopError()
+	changedBefore := w.changed[:w.changedBefore]
+	for i := range uses {
+		w.history.addOverPool(&uses[i], overPool)
+		if slices.ContainsFunc(uses[i].Reads, func(r Read) bool { return changedBefore.matches(r.Table) }) {
+			w.stopFor(Need{Level: w.plan.level, Alone: true})
+			return w.stopError()
+		}
 	}
 	return nil
 }
 
-// Failed is called if a statement has failed with a Conflict, or has violated a unique key, which is
-// HiddenRows. The raised level may be the only reason for either. So the transaction runs again,
-// even if the handler goes on after a savepoint.
+// Rerun stops the transaction, so that it runs again as it was. It returns the error for the handler.
+func (w *Watch) Rerun() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.stopFor(Need{Level: w.plan.level})
+	return w.stopError()
+}
+
+// Refuse makes the message fail with err, even if the handler hides that. It returns err.
+func (w *Watch) Refuse(err error) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.failure = cmp.Or(w.failure, err)
+	return err
+}
+
+// Failed is called if a statement has failed with a Conflict or a Deadlock, or has violated a unique
+// key, which is HiddenRows. If another transaction may be the only reason, the transaction runs
+// again, even if the handler goes on after a savepoint.
 func (w *Watch) Failed(c Cause) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	mayBeHidden := w.protection == Snapshot && !w.plan.SawHiddenRows
-	dueToLevel := w.plan.Level == Raised && (c == Conflict || mayBeHidden)
-	if dueToLevel && w.verdict.Cause == None {
+	// Unless the level is to blame, a batch takes the failed message out, and goes on.
+	runsAgain := w.plan.level.IsRaised() || !w.plan.batch
+	if c == HiddenRows {
+		inSnapshot := w.plan.level.IsRaised() && w.protection == Snapshot
+		hasRivals := w.protection == Snapshot || w.protection == ReadLocks
+		runsAgain = !w.plan.sawHiddenRows && (inSnapshot || (hasRivals && w.history.looksBeforeInsert()))
+	}
+
+	if runsAgain && w.verdict.Cause == None {
 		w.verdict = Verdict{Cause: c}
 	}
 }
@@ -293,16 +308,14 @@ func (w *Watch) EndMessage(err error) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	h := &w.history
-	switch {
-	case err != nil:
-	case w.plan.Level == OwnLocks && h.needsRaise():
-		w.stopFor(Need{Level: Raised})
-	case w.plan.Level == Raised && !h.wroteBack && h.mayRelyOnLock():
-		// Only an earlier message has made the consumer raise the level.
-		w.stopFor(Need{Level: OwnLocks})
+	// A handler may also refuse its message because of a read at the wrong level.
+	ranOutOfTime := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
+	if w.connected && w.stopError() == nil && !ranOutOfTime {
+		w.judge(true)
 	}
-	w.wroteBack = w.wroteBack || h.wroteBack
+	if w.finding.level >= w.strongest.level {
+		w.strongest = w.finding
+	}
 
 	switch {
 	case w.failure != nil && !errors.Is(err, w.failure):
@@ -311,9 +324,10 @@ func (w *Watch) EndMessage(err error) error {
 		err = w.stopError()
 	}
 
-	w.history = history{}
+	w.resetHistory()
+	w.finding = finding{}
 	w.failure = nil
-	w.changedBefore.add(w.changed)
+	w.changedBefore = len(w.changed)
 	return err
 }
 
@@ -324,11 +338,31 @@ func (w *Watch) Err() error {
 	return w.stopError()
 }
 
-// Result is called after the transaction. wroteBack says whether any of its messages has written back.
-func (w *Watch) Result() (v Verdict, wroteBack bool) {
+// Verdict says whether the transaction must run again.
+func (w *Watch) Verdict() Verdict {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.verdict, w.wroteBack
+	return w.verdict
+}
+
+func (w *Watch) strongestFinding() finding {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.strongest
+}
+
+// explainLoss names the statement that makes a transaction lose, and the step that ends it.
+func (w *Watch) explainLoss() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	// After a panic, the message has not ended.
+	for _, f := range []finding{w.finding, w.strongest} {
+		if f.level.IsRaised() && w.verdict.Cause == Conflict {
+			return fmt.Sprintf("because they change what %q reads; lock a row with FOR UPDATE before that statement", f.because)
+		}
+	}
+	return fmt.Sprintf("at or after %q; let all transactions lock their rows first, and in the same order", w.last)
 }
 
 // stopFor stops the transaction, unless it is stopped already.
@@ -340,7 +374,7 @@ func (w *Watch) stopFor(n Need) {
 
 func (w *Watch) stopError() error {
 	if w.verdict.Cause != None {
-		return w.plan.Errors.Rerun
+		return w.plan.rerun
 	}
 	return w.failure
 }

@@ -1,130 +1,256 @@
 package sqlscan
 
 import (
-	"encoding/json"
-	"fmt"
+	"context"
+	"errors"
 	"maps"
 	"regexp"
 	"slices"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/yekbar-go/yekbar/internal/run/writeback"
 	"github.com/yekbar-go/yekbar/store/schema"
 )
 
-// A catalog has the functions and tables of a PostgreSQL database whose use leaves state in
-// a transaction. The values of its maps describe that state.
-type catalog struct {
-	functions map[string]string // by name, for all schemas; also prepared statements
-	tables    map[string]string // by OID
-	oids      string            // the keys of tables, as an array of PostgreSQL
-	catches   bool              // one of all functions can catch a lock timeout
-	code      userCode
-	expires   time.Time
+// A Catalog asks a database what stands behind the names in a handler's statements. It asks only for
+// the names that it meets, so the size of the database doesn't matter. The zero value is ready for
+// use, with one dialect. It is safe for concurrent use.
+type Catalog struct {
+	current atomic.Pointer[edition]
+
+	mu        sync.Mutex // for changes of current
+	postponed []string   // texts whose names could not be asked for
 }
 
-// Catalogs keeps a catalog for each consumer of a store. The zero value is ready for use.
-type Catalogs struct{ byConsumer sync.Map }
+// An edition has the answers that a Catalog has got. Its objects are never changed.
+type edition struct {
+	objects map[objectName]*object
+	texts   *textCache
 
-// A catalog is kept for catalogKeep times as long as it took to read, and at most for
-// catalogMaxAge. So it is nearly current, and a large one costs little.
+	// Between these two times, one caller reads the objects again, while the others go on.
+	renewAt  time.Time
+	expires  time.Time
+	renewing *atomic.Bool
+}
+
+// An edition lasts for editionFactor times as long as it took to read, within these limits. So a
+// migration is noticed soon, and a slow catalog costs little.
 const (
-	catalogKeep   = 200
-	catalogMaxAge = time.Minute
+	editionFactor = 50
+	minEdition    = time.Second
+	maxEdition    = time.Minute
+
+	// maxNames bounds the work for handlers that make up names. Beyond it, the next edition begins empty.
+	maxNames = 2000
 )
 
-// get returns the consumer's catalog. query returns the only value of a statement.
-func (cs *Catalogs) get(consumer string, query func(sql string) (string, error)) (*catalog, error) {
-	began := time.Now()
-	if kept, ok := cs.byConsumer.Load(consumer); ok && began.Before(kept.(*catalog).expires) {
-		return kept.(*catalog), nil
-	}
-	text, err := query(readCatalog)
-	if err != nil {
-		return nil, err
-	}
-	c, err := parseCatalog(text)
-	if err != nil {
-		return nil, fmt.Errorf("read the functions and triggers of the database: %w", err)
-	}
-	c.expires = began.Add(min(catalogKeep*time.Since(began), catalogMaxAge))
-	cs.byConsumer.Store(consumer, c)
-	return c, nil
+// An Asker sends a query without parameters, and returns its rows. NULL is "". It returns ErrCannotAsk
+// if its connection is not free.
+type Asker interface {
+	AskCatalog(ctx context.Context, query string) ([][]string, error)
 }
 
-// readCatalog returns the functions and triggers that were made after the database
-// (FirstNormalObjectId is 16384), without functions in C (12 and 13) and without the
-// triggers of constraints that are checked at once. The connection's prepared statements
-// count as functions: a pool prepares the same ones on each of its connections.
-const readCatalog = `SELECT json_build_object(
-  'functions', (
-    SELECT json_agg(f)
-    FROM (
-      SELECT json_build_array(proname, prosrc, 'function', CASE WHEN proname ~ '^(claim|outbox_)' AND pronamespace IN (
-        SELECT relnamespace FROM pg_class WHERE relname = 'processed_messages') THEN 'yekbar' END)
-      FROM pg_proc
-      WHERE oid >= 16384 AND prolang NOT IN (12, 13)
-      UNION ALL
-      SELECT json_build_array(name, statement, 'prepared statement')
-      FROM pg_prepared_statements
-    ) fs (f)),
-  'triggers', (
-    SELECT json_agg(json_build_array(t.tgrelid::text, p.proname, CASE WHEN t.tginitdeferred THEN c.conname END, r.relname))
-    FROM pg_trigger t
-    JOIN pg_class r ON r.oid = t.tgrelid
-    JOIN pg_proc p ON p.oid = t.tgfoid
-    LEFT JOIN pg_constraint c ON c.oid = t.tgconstraint
-    WHERE (t.tginitdeferred OR NOT t.tgisinternal) AND t.tgenabled <> 'D')
-)::text`
+// ErrCannotAsk says that no query can be sent before the handler's statement.
+var ErrCannotAsk = errors.New("the catalog can't be read now")
 
-// lastingSource also matches within quotes, because a function may execute a string.
-var lastingSource = regexp.MustCompile(`(?i)\b(set_config|pg_notify|on\s+commit|set\s+(local|constraints|transaction))\b|\bnotify\s+[\w"%']`)
-
-// catchingSource finds the conditions of PL/pgSQL that include a lock timeout (55P03), and
-// the words with which Python, Perl, Tcl and JavaScript catch errors.
-var catchingSource = regexp.MustCompile(`(?i)\b(others|lock_not_available|object_not_in_prerequisite_state|55P03|55000|try|eval|catch)\b`)
-
-func parseCatalog(text string) (*catalog, error) {
-	var found struct {
-		Functions [][4]string // name, source, kind, "yekbar" for Yekbar's own
-		Triggers  [][4]string // table's OID, function, deferred constraint, table's name
+// Uses returns what a text does that a handler sends to a pool. With a nil Asker, or if that can't ask,
+// it goes by the text alone.
+func (c *Catalog) Uses(ctx context.Context, d schema.Dialect, sql string, asker Asker) ([]writeback.Use, error) {
+	// No query may come before a statement such as SET TRANSACTION.
+	if bare := withoutCatalog(d, sql); asker == nil || !bare.hasNames {
+		return bare.uses, nil
 	}
-	if err := json.Unmarshal([]byte(text), &found); err != nil {
+
+	var err error
+	if !readsLastResult(d, sql) {
+		err = c.renew(ctx, d, asker)
+	}
+	if err != nil && !errors.Is(err, ErrCannotAsk) {
 		return nil, err
 	}
-	c := &catalog{functions: map[string]string{}, tables: map[string]string{}}
-	callers := map[string][]string{}
-	for _, f := range found.Functions {
-		for _, s := range scan(schema.PostgreSQL, f[1], reading{}) {
-			for _, called := range s.Calls {
-				callers[called] = append(callers[called], f[0])
-			}
+
+	t, err := c.read(ctx, d, sql, asker)
+	if err != nil && !errors.Is(err, ErrCannotAsk) {
+		return nil, err
+	}
+	return t.uses, nil
+}
+
+// renew reads all known names again if their time is over, and the names of postponed texts.
+func (c *Catalog) renew(ctx context.Context, d schema.Dialect, asker Asker) error {
+	if old := c.current.Load(); old != nil && old.mustRenew() {
+		var names []objectName
+		if len(old.objects) <= maxNames {
+			names = slices.Collect(maps.Keys(old.objects))
+		}
+
+		next, err := readEdition(ctx, d, names, asker)
+		if err != nil {
+			return err
+		}
+		c.mu.Lock()
+		c.current.Store(next)
+		c.mu.Unlock()
+	}
+
+	c.mu.Lock()
+	postponed := c.postponed
+	c.postponed = nil
+	c.mu.Unlock()
+	for _, sql := range postponed {
+		if _, err := c.complete(ctx, d, sql, asker); err != nil {
+			return err
 		}
 	}
-	var mark func(function, what string)
-	mark = func(function, what string) {
-		if c.functions[function] == "" {
-			c.functions[function] = what
-			for _, caller := range callers[function] {
-				mark(caller, what)
-			}
+	return nil
+}
+
+func (e *edition) mustRenew() bool {
+	now := time.Now()
+	return now.After(e.expires) || (now.After(e.renewAt) && !e.renewing.Swap(true))
+}
+
+func readEdition(ctx context.Context, d schema.Dialect, names []objectName, asker Asker) (*edition, error) {
+	began := time.Now()
+	var rows [][]string
+	if len(names) > 0 {
+		var err error
+		if rows, err = asker.AskCatalog(ctx, objectsQuery(d, names)); err != nil {
+			return nil, err
 		}
 	}
-	for _, f := range found.Functions {
-		c.catches = c.catches || catchingSource.MatchString(f[1])
-		if lastingSource.MatchString(f[1]) {
-			mark(f[0], "state from the "+f[2]+" "+f[0])
+
+	lasts := min(max(editionFactor*time.Since(began), minEdition), maxEdition)
+	return &edition{
+		objects:  objectsOf(d, names, rows),
+		texts:    new(textCache),
+		renewAt:  began.Add(lasts),
+		expires:  began.Add(lasts + lasts/4),
+		renewing: new(atomic.Bool),
+	}, nil
+}
+
+// read returns what a text does. With ErrCannotAsk it returns what is known so far, and the next
+// call of renew asks for the rest.
+func (c *Catalog) read(ctx context.Context, d schema.Dialect, sql string, asker Asker) (*text, error) {
+	if e := c.current.Load(); e != nil {
+		if t := e.texts.get(sql); t != nil {
+			return t, nil
 		}
 	}
-	for _, t := range found.Triggers {
-		if t[2] != "" {
-			c.tables[t[0]] = "the deferred constraint " + t[2]
-		} else if what := c.functions[t[1]]; what != "" {
-			c.tables[t[0]] = what
+
+	if readsLastResult(d, sql) {
+		asker = nil
+	}
+	t, err := c.complete(ctx, d, sql, asker)
+	if errors.Is(err, ErrCannotAsk) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if len(c.postponed) < maxCached {
+			c.postponed = append(c.postponed, sql)
 		}
 	}
-	c.code = findUserCode(found.Functions, found.Triggers, callers)
-	c.oids = "{" + strings.Join(slices.Collect(maps.Keys(c.tables)), ",") + "}"
-	return c, nil
+	return t, err
+}
+
+// complete asks for the names of a text, and then for the names in their views, routines and triggers.
+func (c *Catalog) complete(ctx context.Context, d schema.Dialect, sql string, asker Asker) (*text, error) {
+	e := c.current.Load()
+	if e == nil {
+		e = &edition{objects: map[objectName]*object{}, texts: new(textCache)}
+	}
+
+	known := e.objects
+	for {
+		t, missing := resolve(d, known, sql)
+		if len(missing) == 0 {
+			e.texts.put(sql, t)
+			return t, nil
+		}
+		if asker == nil {
+			return t, ErrCannotAsk
+		}
+
+		found, err := readEdition(ctx, d, missing, asker)
+		if err != nil {
+			return t, err
+		}
+		known = joined(known, found.objects)
+		c.add(found)
+	}
+}
+
+// add adds the objects of new names to the current edition.
+func (c *Catalog) add(found *edition) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if old := c.current.Load(); old != nil {
+		grown := *old
+		grown.objects = joined(old.objects, found.objects)
+		found = &grown
+	}
+	c.current.Store(found)
+}
+
+func joined(a, b map[objectName]*object) map[objectName]*object {
+	both := maps.Clone(a)
+	maps.Copy(both, b)
+	return both
+}
+
+// lastResult finds what MariaDB and MySQL say about the previous statement.
+var lastResult = regexp.MustCompile(`(?i)row_count|found_rows|warning|error_count|diagnostics`)
+
+// readsLastResult reports whether a query that is sent before a text could change its result.
+func readsLastResult(d schema.Dialect, sql string) bool {
+	return d == schema.MariaDB && lastResult.MatchString(sql)
+}
+
+// A textCache is like the cache of Statements.
+type textCache struct {
+	bySQL sync.Map
+	count atomic.Int64
+}
+
+func (c *textCache) get(sql string) *text {
+	known, _ := c.bySQL.Load(sql)
+	t, _ := known.(*text)
+	return t
+}
+
+func (c *textCache) put(sql string, t *text) {
+	if len(sql) <= maxCachedLength && c.count.Add(1) <= maxCached {
+		c.bySQL.Store(sql, t)
+	}
+}
+
+// withoutCatalog returns what a text does if all its names are tables without keys or triggers.
+func withoutCatalog(d schema.Dialect, sql string) *text {
+	cache := bareTexts[d]
+	t := cache.get(sql)
+	if t == nil {
+		t, _ = resolve(d, nil, sql)
+		cache.put(sql, t)
+	}
+	return t
+}
+
+var bareTexts = map[schema.Dialect]*textCache{schema.PostgreSQL: {}, schema.MariaDB: {}, schema.SQLite: {}}
+
+// Catalogs has what a store knows of its database's catalog. Each consumer has its own part, so that
+// it never waits for a look at another consumer's tables. The zero value is ready for use.
+type Catalogs struct {
+	byConsumer sync.Map // its values are *Catalog
+	sharing    sync.Map // by consumer too; see sharing_catalog.go
+}
+
+// Of returns the Catalog of a consumer. That of "" serves all else.
+func (cs *Catalogs) Of(consumer string) *Catalog {
+	c, known := cs.byConsumer.Load(consumer)
+	if !known {
+		c, _ = cs.byConsumer.LoadOrStore(consumer, new(Catalog))
+	}
+	return c.(*Catalog)
 }

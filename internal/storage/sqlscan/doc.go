@@ -18,7 +18,11 @@
 // [Sharing] uses the statements to notice state that would pass between the messages
 // of a batch.
 //
-// The package has two limits. It can't see what a procedure does, so stores must check the
+// [WriteBack] tells the package writeback which tables a statement touches. tables.go, select.go and
+// routine.go read that from a text. uses.go follows its names through the objects that a [Catalog]
+// has found.
+//
+// [Boundary] has two limits. It can't see what a procedure does, so stores must check the
 // transaction again before they commit. And it takes the END of PostgreSQL's
 // CREATE FUNCTION … BEGIN ATOMIC for a statement.
 package sqlscan

@@ -48,46 +48,6 @@ func Locals(sql string, args []any) (locals []Local) {
 // In PL/pgSQL, a statement may follow these words without a semicolon.
 var beforeStatement = []token{{wordToken, "begin"}, {wordToken, "then"}, {wordToken, "else"}, {wordToken, "loop"}}
 
-type tokenList []token
-
-// allTokens returns the tokens of each statement, in the database's default reading. Words are in
-// lower case.
-func allTokens(d schema.Dialect, sql string) []tokenList {
-	usual, _ := readings(d, sql)
-	statements := []tokenList{nil}
-	for s := (&scanner{d: d, sql: sql, r: usual, start: -1}); s.pos < len(sql); s.tokens = s.tokens[:0] {
-		s.next()
-		if len(s.out) == len(statements) {
-			statements = append(statements, nil)
-		}
-		for _, t := range s.tokens {
-			if t.kind == wordToken {
-				t.text = strings.ToLower(t.text)
-			}
-			statements[len(s.out)] = append(statements[len(s.out)], t)
-		}
-	}
-	return statements
-}
-
-// cut removes words and signs from the beginning, if all of them are there.
-func (ts tokenList) cut(texts ...string) (rest tokenList, ok bool) {
-	for i, text := range texts {
-		if i >= len(ts) || ts[i].text != text || ts[i].kind == stringToken {
-			return ts, false
-		}
-	}
-	return ts[len(texts):], true
-}
-
-// name returns the parts of a name with dots, at the beginning.
-func (ts tokenList) name() (parts []string) {
-	for more := true; more && len(ts) > 0; ts, more = ts[1:].cut(".") {
-		parts = append(parts, ts[0].text)
-	}
-	return parts
-}
-
 // code reads DO, CALL f(…) and SELECT f(…).
 func (ts tokenList) code() (locals []Local) {
 	if _, ok := ts.cut("do"); ok {

@@ -14,7 +14,7 @@ import (
 // Admit finds the state that a text shows. Before COMMIT, the store asks the database for
 // the rest, with LastingPostgreSQL or LastingSQLite.
 type Sharing struct {
-	catalog *catalog // nil on SQLite
+	catalog *sharingCatalog // nil on SQLite
 	refused error
 }
 
@@ -30,7 +30,7 @@ func (cs *Catalogs) Sharing(d schema.Dialect, claims []yekbar.Claim, fresh []int
 	case d == schema.SQLite:
 		return &Sharing{}, nil
 	}
-	c, err := cs.get(claims[0].Consumer, query)
+	c, err := cs.forSharing(claims[0].Consumer, query)
 	if err != nil {
 		return nil, err
 	}

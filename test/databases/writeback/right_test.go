@@ -6,9 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
-
-	"github.com/jackc/pgx/v5"
 
 	"github.com/yekbar-go/yekbar"
 	"github.com/yekbar-go/yekbar/internal/probe/must"
@@ -137,7 +136,7 @@ func TestALockThroughConn(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, target{Driver: pgxstoreName, DSN: servers.PostgreSQL(t)})
 	s.wantFullHouse("Conn", sellSeat(func(ctx context.Context, tx querier) error {
-		_, err := tx.tx.(pgx.Tx).Conn().Exec(ctx, "SELECT FROM shows FOR UPDATE")
+		_, err := connOf(tx).Exec(ctx, "SELECT FROM shows FOR UPDATE")
 		return err
 	}))
 }
@@ -220,5 +219,150 @@ func TestARowThatOnlyAUniqueKeyShows(t *testing.T) {
 		})
 		must.Get(c.Process(s.Context(), messages(1)[0]))
 		s.want("SELECT sold FROM shows WHERE id = 2", 2)
+	})
+}
+
+// Another program sells a seat during each call, just before the handler gets its lock. A handler that
+// counts in a snapshot misses that seat, even at SERIALIZABLE.
+func TestACountAfterALockSeesAnotherProgramsSeat(t *testing.T) {
+	onPostgreSQL(t, func(s *site) {
+		s.exec(
+			`CREATE TABLE counts (seen int)`,
+			`CREATE FUNCTION lock_and_count() RETURNS int LANGUAGE plpgsql AS $$
+				BEGIN PERFORM FROM shows FOR UPDATE; RETURN (SELECT count(*) FROM seats); END $$`,
+			`CREATE FUNCTION count_by_cursor() RETURNS int LANGUAGE plpgsql AS $$ DECLARE n int; c CURSOR FOR SELECT count(*) FROM seats;
+				BEGIN PERFORM FROM shows FOR UPDATE; OPEN c; FETCH c INTO n; CLOSE c; RETURN n; END $$`,
+			`CREATE FUNCTION lock_row(t text) RETURNS int LANGUAGE plpgsql AS $$
+				BEGIN EXECUTE 'SELECT FROM ' || t || ' FOR UPDATE'; RETURN 0; END $$`,
+			`CREATE VIEW locked_shows AS SELECT * FROM shows FOR UPDATE`,
+			`CREATE VIEW sold AS SELECT count(*) AS n FROM seats`,
+		)
+
+		const updateShow = "UPDATE shows SET sold = sold"
+		scripts := map[string][]string{
+			"FOR UPDATE":                 {lockShow, countSeats},
+			"inside a function":          {"SELECT lock_and_count()"},
+			"with a cursor":              {"SELECT count_by_cursor()"},
+			"by EXECUTE":                 {"SELECT lock_row('shows')", countSeats},
+			"through views":              {"SELECT id FROM locked_shows", "SELECT n FROM sold"},
+			"an UPDATE":                  {updateShow, countSeats},
+			"after an earlier look":      {countSeats, lockShow, countSeats},
+			"an UPDATE after a look":     {countSeats, updateShow, countSeats},
+			"after a write-back":         {find, save, lockShow, countSeats},
+			"an UPDATE and a write-back": {updateShow, find, save, countSeats},
+		}
+		if s.target.Driver == pgxstoreName {
+			scripts["through Conn"] = []string{"Conn: " + lockShow, countSeats}
+			scripts["through PgConn, after a look"] = []string{countSeats, "PgConn: " + lockShow, countSeats}
+			scripts["through PgConn, after a write-back"] = []string{find, save, "PgConn: " + lockShow, countSeats}
+			scripts["through Conn, with a join"] = []string{"Conn: " + lockShow, "SELECT units FROM stock JOIN shows USING (id)", save, countSeats}
+		}
+
+		for name, steps := range scripts {
+			s.run(name, func(s *site) {
+				if missed := s.missedSeats(steps, yekbar.Config{}); missed != 0 {
+					s.Errorf("the handler has missed %d seats", missed)
+				}
+			})
+		}
+	})
+}
+
+// missedSeats runs a script that ends with a count of the seats. Before each run, the consumer gets a
+// message that needs SERIALIZABLE, and inserts a seat.
+func (s *site) missedSeats(steps []string, config yekbar.Config) (missed int) {
+	config.Logger = s.noWarnings()
+	counting := false
+	c := must.Get(yekbar.NewConsumer(newName(), s.store, func(ctx context.Context, tx querier, m *yekbar.Message) error {
+		if !counting {
+			return script(countSeats, addSeat)(ctx, tx, m)
+		}
+		must.Get(0, s.pool.exec(yekbar.Outside(ctx), "INSERT INTO seats VALUES (gen_random_uuid())"))
+		return script(append(steps, addSeat, "INSERT INTO counts VALUES ({n})")...)(ctx, tx, m)
+	}, config))
+
+	for _, counting = range []bool{true, false, true, true} {
+		s.exec("DELETE FROM counts")
+		must.Get(c.Process(s.Context(), messages(1)[0]))
+		missed += must.Get(s.pool.number(s.Context(), "SELECT coalesce(max((SELECT count(*) FROM seats) - 1 - seen), 0) FROM counts"))
+	}
+	return missed
+}
+
+// They change different columns, so only a rule for whole rows keeps them apart.
+func TestOneConsumerShipsAndAnotherCancels(t *testing.T) {
+	onEachStore(t, func(s *site) {
+		s.addOrders()
+		var both sync.WaitGroup
+		for own, other := range map[string]string{"shipped": "cancelled", "cancelled": "shipped"} {
+			h := script("SELECT "+other+" FROM orders WHERE id = {serial}", "below 1", "UPDATE orders SET "+own+" = 1 WHERE id = {serial}")
+			both.Go(func() { s.work(h, 1, messages(orders)) })
+		}
+		both.Wait()
+		s.want("SELECT count(*) FROM orders WHERE shipped + cancelled = 1", orders)
+	})
+}
+
+// An added lock would make each of these wrong. An UPDATE comes first, which invites that lock.
+func TestReadsThatALockWouldNotProtect(t *testing.T) {
+	onPostgreSQL(t, func(s *site) {
+		s.addOrders()
+		s.exec("CREATE TABLE agents (id int PRIMARY KEY, load int NOT NULL)")
+		const first = "UPDATE orders SET shipped = 1 WHERE id = {serial}"
+
+		s.run("find and upsert", func(s *site) {
+			const id = "{serial} / 10 + 10"
+			s.work(script(first, "SELECT sold FROM shows WHERE id = "+id,
+				"INSERT INTO shows VALUES ("+id+", {n} + 1) ON CONFLICT (id) DO UPDATE SET sold = excluded.sold"), 1, messages(orders))
+			s.want("SELECT sum(sold) FROM shows", orders)
+		})
+
+		s.run("ORDER BY and LIMIT", func(s *site) {
+			s.exec("INSERT INTO agents SELECT generate_series(1, 20), 0")
+			s.work(script(first, "SELECT id FROM agents ORDER BY load, id LIMIT 1", "UPDATE agents SET load = load + 1 WHERE id = {n}"), 1, messages(40))
+			s.want("SELECT max(load) FROM agents", 2)
+		})
+
+		s.wantAllTaken("DELETE and INSERT", first, find, "DELETE FROM stock", "INSERT INTO stock VALUES (1, {n} - 1)")
+
+		// The other program makes pauses, because nothing could give these handlers a place in the line.
+		for name, query := range map[string]string{
+			"a join": "SELECT units FROM stock JOIN shows USING (id)",
+			"a CTE":  "WITH s AS (SELECT * FROM stock) SELECT units FROM s",
+		} {
+			s.run(name, func(s *site) {
+				var calls, others atomic.Int64
+				s.work(func(ctx context.Context, tx querier, m *yekbar.Message) error {
+					if calls.Add(1)%3 == 0 {
+						must.Get(0, s.pool.exec(yekbar.Outside(ctx), takeUnit))
+						others.Add(1)
+					}
+					return script(first, query, save)(ctx, tx, m)
+				}, 1, messages(orders))
+				s.wantTaken(orders + int(others.Load()))
+			})
+		}
+	})
+}
+
+func TestALookByKeyBeforeAnInsertRunsOnce(t *testing.T) {
+	onEachStore(t, func(s *site) {
+		h := script("SELECT 1 FROM shows WHERE (shows.id = {serial} + 2) AND sold >= 0", "below 1", "INSERT INTO shows VALUES ({serial} + 2, 1)")
+		if calls := s.work(h, 1, messages(orders)); calls != orders {
+			s.Errorf("%d orders have needed %d calls", orders, calls)
+		}
+		s.want("SELECT sum(sold) FROM shows", orders)
+	})
+}
+
+// Each message reads all rows, and updates its own. At SERIALIZABLE, each would lose to all others.
+func TestAWideReadCausesNoConflicts(t *testing.T) {
+	onPostgreSQL(t, func(s *site) {
+		s.addOrders()
+		h := script("SELECT article FROM orders", "UPDATE orders SET shipped = {n} WHERE id = {serial}")
+		if calls := s.work(h, 1, messages(orders)); calls > orders+connections {
+			s.Errorf("%d orders have needed %d calls", orders, calls)
+		}
+		s.want("SELECT sum(shipped) FROM orders", orders)
 	})
 }

@@ -3,6 +3,7 @@
 package writeback_test
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"database/sql"
@@ -14,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -49,6 +51,8 @@ type target struct {
 
 	// ReadCommitted sets the store's Isolation.
 	ReadCommitted bool
+
+	Migrated bool // the user may not migrate
 }
 
 // A querier is a transaction or a pool, of pgx or of database/sql. Its statements have at most one
@@ -129,7 +133,9 @@ func (to target) open(ctx context.Context) database {
 		c.Isolation = sql.LevelReadCommitted
 	}
 	store := sqlstore.New(db, d.Dialect, c)
-	must.Get(0, store.Migrate(ctx))
+	if !to.Migrated {
+		must.Get(0, store.Migrate(ctx))
+	}
 
 	forth := func(_ context.Context, tx *sql.Tx) (querier, error) { return overSQL(tx, d.Dialect), nil }
 	back := func(q querier) (*sql.Tx, error) { return q.tx.(*sql.Tx), nil }
@@ -148,7 +154,9 @@ func (to target) openPgx(ctx context.Context) database {
 		c.Isolation = pgx.ReadCommitted
 	}
 	store := pgxstore.New(pool, c)
-	must.Get(0, store.Migrate(ctx))
+	if !to.Migrated {
+		must.Get(0, store.Migrate(ctx))
+	}
 
 	forth := func(_ context.Context, tx pgx.Tx) (querier, error) { return overPgx(tx), nil }
 	back := func(q querier) (pgx.Tx, error) { return q.tx.(pgx.Tx), nil }
@@ -160,6 +168,8 @@ type site struct {
 	*testing.T
 	database
 	target target
+
+	concurrency int // of its workers; 0: connections
 }
 
 func newSite(t *testing.T, to target) *site {
@@ -183,6 +193,43 @@ func onEachStore(t *testing.T, test func(s *site)) {
 		test(newSite(t, target{Driver: pgxstoreName, DSN: servers.PostgreSQL(t)}))
 	})
 	drivers.EachWithMySQL(t, func(t *testing.T, d drivers.Driver) {
+		test(newSite(t, target{Driver: d.Name, DSN: d.DSN(t)}))
+	})
+}
+
+// reopen connects to the target again.
+func (s *site) reopen() {
+	s.database = s.target.open(s.Context())
+	s.Cleanup(s.close)
+}
+
+// withSetting returns the site's DSN for MariaDB or MySQL, with a setting for each session.
+func withSetting(s *site, name, value string) string {
+	config := must.Get(mysql.ParseDSN(s.target.DSN))
+	if config.Params == nil {
+		config.Params = map[string]string{}
+	}
+
+	// MariaDB before 11.1 has another name for it.
+	if _, err := s.pool.number(s.Context(), "SELECT length(@@"+name+")"); err != nil {
+		name = strings.Replace(name, "transaction", "tx", 1)
+	}
+	config.Params[name] = value
+	return config.FormatDSN()
+}
+
+func mariaDSN(t *testing.T) string { return drivers.Named(t, "mysql").DSN(t) }
+
+// onServers is onEachStore without SQLite, where only one transaction writes at a time.
+func onServers(t *testing.T, test func(s *site)) {
+	t.Parallel()
+	for _, driver := range []string{pgxstoreName, "pgx"} {
+		t.Run(driver, func(t *testing.T) {
+			t.Parallel()
+			test(newSite(t, target{Driver: driver, DSN: servers.PostgreSQL(t)}))
+		})
+	}
+	drivers.MariaDBAndMySQL(t, func(t *testing.T, d drivers.Driver) {
 		test(newSite(t, target{Driver: d.Name, DSN: d.DSN(t)}))
 	})
 }
@@ -235,6 +282,25 @@ func (s *site) consumer(h handler) *yekbar.Consumer[querier] {
 	return must.Get(yekbar.NewConsumer(newName(), s.store, h, yekbar.Config{Logger: s.noWarnings()}))
 }
 
+// consumerWithLevels returns a consumer whose log lines go to a channel.
+func (s *site) consumerWithLevels(h handler, lines lineWriter) *yekbar.Consumer[querier] {
+	return must.Get(yekbar.NewConsumer(newName(), s.store, h, yekbar.Config{Logger: slog.New(slog.NewTextHandler(lines, nil))}))
+}
+
+type lineWriter chan string
+
+func (w lineWriter) Write(line []byte) (int, error) {
+	w <- string(line)
+	return len(line), nil
+}
+
+// statementConsumer returns a consumer that sends one statement, with the message's ID for {id}.
+func (s *site) statementConsumer(statement string) *yekbar.Consumer[querier] {
+	return must.Get(yekbar.NewStatementConsumer(newName(), s.store, func(_ context.Context, m *yekbar.Message) ([]yekbar.Statement, error) {
+		return []yekbar.Statement{{SQL: strings.ReplaceAll(statement, "{id}", m.ID)}}, nil
+	}, yekbar.Config{Logger: s.noWarnings()}))
+}
+
 // noWarnings returns a logger at whose warnings the test fails.
 func (s *site) noWarnings() *slog.Logger {
 	return slog.New(slog.NewTextHandler(failingWriter{s.T}, &slog.HandlerOptions{Level: slog.LevelWarn}))
@@ -272,20 +338,27 @@ func (s *site) work(h handler, batch int, ms []*yekbar.Message) int {
 func (s *site) workWith(c worker.Processor, batch int, ms []*yekbar.Message) {
 	broker := membroker.New(membroker.Config{Capabilities: membroker.Typical()})
 	must.Get(0, broker.Publisher().Publish(s.Context(), ms))
-	config := worker.Config{Concurrency: connections, Batch: batch, Logger: s.noWarnings()}
+	config := worker.Config{Concurrency: cmp.Or(s.concurrency, connections), Batch: batch, Logger: s.noWarnings()}
 	s.runUntilApplied(must.Get(worker.New(broker.Source("orders"), c, config)), len(ms))
 }
 
 func (s *site) runUntilApplied(w *worker.Worker, n int) {
+	s.Helper()
+	s.runUntil(w, func() bool { return w.Stats().Applied >= int64(n) || w.Stats().Failed > 0 })
+	if stats := w.Stats(); stats.Applied != int64(n) || stats.Failed+stats.Parked+stats.SetAside > 0 {
+		s.Errorf("the worker has ended with %+v; want %d applied messages and no failure", stats, n)
+	}
+}
+
+func (s *site) runUntil(w *worker.Worker, done func() bool) {
 	ctx, stop := context.WithCancel(s.Context())
 	ended := make(chan error)
 	go func() { ended <- w.Run(ctx) }()
 
-	await.Within(2*time.Minute, func() bool { return w.Stats().Applied >= int64(n) || w.Stats().Failed > 0 })
+	await.Within(2*time.Minute, done)
 	stop()
-	err := <-ended
-	if stats := w.Stats(); err != nil || stats.Applied != int64(n) || stats.Failed+stats.Parked+stats.SetAside > 0 {
-		s.Errorf("the worker has ended with %v and %+v; want %d applied messages and no failure", err, stats, n)
+	if err := <-ended; err != nil {
+		s.Errorf("the worker has ended with %v", err)
 	}
 }
 
@@ -310,4 +383,19 @@ func readAndWrite(ctx context.Context, reader, writer querier) error {
 
 func writeBack(ctx context.Context, tx querier, _ *yekbar.Message) error {
 	return readAndWrite(ctx, tx, tx)
+}
+
+func connOf(tx querier) *pgx.Conn { return tx.tx.(pgx.Tx).Conn() }
+
+// queueForEachRow returns a handler for pgxstore. It queues a statement with each number of a query as $1.
+func queueForEachRow(query, statement string) handler {
+	return func(ctx context.Context, tx querier, _ *yekbar.Message) error {
+		rows, _ := tx.tx.(pgx.Tx).Query(ctx, query) // ForEachRow returns its error
+		var n int
+		_, err := pgx.ForEachRow(rows, []any{&n}, func() error {
+			think()
+			return pgxstore.Queue(ctx, tx.tx.(pgx.Tx), yekbar.Statement{SQL: statement, Args: []any{n}})
+		})
+		return err
+	}
 }

@@ -85,8 +85,7 @@ func TestNoUpdateIsLost(t *testing.T) {
 func TestUpdatesAreLostAtALevelThatTheUserHasSet(t *testing.T) {
 	onEachStore(t, func(s *site) {
 		s.target.ReadCommitted = true
-		s.database = s.target.open(s.Context())
-		s.Cleanup(s.close)
+		s.reopen()
 
 		// SQLite has one writer, whatever the level is.
 		want := 2
@@ -157,9 +156,7 @@ func TestWriteBackInOtherWaysOfPgx(t *testing.T) {
 func TestWriteBackInOneStatement(t *testing.T) {
 	onPostgreSQL(t, func(s *site) {
 		const statement = "UPDATE stock SET units = (SELECT units - 1 FROM stock, pg_sleep(0.001) WHERE id = 1) WHERE id = 1"
-		s.workWith(must.Get(yekbar.NewStatementConsumer(newName(), s.store, func(context.Context, *yekbar.Message) ([]yekbar.Statement, error) {
-			return []yekbar.Statement{{SQL: statement}}, nil
-		}, yekbar.Config{})), 1, messages(orders))
+		s.workWith(s.statementConsumer(statement), 1, messages(orders))
 		s.wantTaken(orders)
 	})
 }
@@ -328,45 +325,5 @@ func TestAReadThroughThePoolCounts(t *testing.T) {
 				s.Errorf("10 messages have needed %d calls", calls)
 			}
 		})
-	})
-}
-
-func TestTheLevelOfTheServerIsNotLowered(t *testing.T) {
-	onPostgreSQL(t, func(s *site) {
-		s.exec(`DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET default_transaction_isolation = serializable', current_database()); END $$`)
-		s.database = s.target.open(s.Context())
-		s.Cleanup(s.close)
-
-		s.work(func(ctx context.Context, tx querier, m *yekbar.Message) error {
-			if err := writeBack(ctx, tx, m); err != nil {
-				return err
-			}
-			serializable, err := tx.number(ctx, "SELECT (current_setting('transaction_isolation') = 'serializable')::int")
-			if err == nil && serializable == 0 {
-				return errors.New("the transaction is not serializable")
-			}
-			return err
-		}, 1, messages(20))
-		s.wantTaken(20)
-	})
-}
-
-func TestConflictsWithoutEndAreBoundedInTime(t *testing.T) {
-	onPostgreSQL(t, func(s *site) {
-		config := yekbar.Config{Timeout: 2 * time.Second, Retry: yekbar.Backoff{Tries: 1}}
-		calls := 0
-		c := must.Get(yekbar.NewConsumer(newName(), s.store, readThen(func(ctx context.Context, tx querier, units int) error {
-			calls++
-			if err := s.pool.exec(yekbar.Outside(ctx), "UPDATE stock SET units = units"); err != nil {
-				return err
-			}
-			return tx.exec(ctx, setUnits, units)
-		}), config))
-
-		_, err := c.Process(s.Context(), messages(1)[0])
-		if !errors.Is(err, yekbar.ErrTransient) || calls > 30 {
-			s.Errorf("got %v after %d calls, want ErrTransient after a few", err, calls)
-		}
-		s.wantTaken(0)
 	})
 }

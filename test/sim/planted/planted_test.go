@@ -22,9 +22,11 @@ type plantedBug struct {
 }
 
 var plantedBugs = []plantedBug{
-	{"a handler writes back at the usual level", "writeback", "lost update", "internal/run/writeback/use.go", "return h.wroteBack && !h.readAfterLock", "return false"},
-	{"a handler reads after its lock at the raised level", "writeback", "snapshot", "internal/run/writeback/watch.go", "case w.plan.Level == Raised && h.readAfterLock:", "case false:"},
-	{"a conflict costs an attempt", "writeback", "attempts", "attempt_level.go", "if time.Since(firstConflict) >= c.config.Timeout {", "if time.Since(firstConflict) >= 0 {"},
+	{"a handler writes back at the usual level", "writeback", "lost update", "internal/run/writeback/rule.go", "case r.updated && !r.lockedLater:", "case false:"},
+	{"a handler reads after its lock at the raised level", "writeback", "snapshot", "internal/run/writeback/rule.go", "	case f.reliesOnLock:", "	case false:"},
+	{"a read after a lock gets no lock of its own", "writeback", "lost update", "internal/run/writeback/rule.go", `if s.lockable != "" {`, "if false {"},
+	{"a count before an INSERT gets only a snapshot", "writeback", "missed row", "internal/run/writeback/rule.go", "return f.needs(s.risk, s.riskiest)", "return f.needs(Raised, s.riskiest)"},
+	{"a conflict costs an attempt", "writeback", "attempts", "internal/run/writeback/series.go", "err := s.lose(w, err)", "_ = s.lose(w, err)"},
 	{"an unclear call is repeated", "effects,lose,kill", "repeat", "effect/perform.go", "if !begun {", "if !begun && false {"},
 	{"the provider is asked while a call is on its way", "effects,slow,late,lose,timeout,long", "repeat", "effect/ask.go", "early > 0 {", "early > 0 && false {"},
 	{"a worker that has a turn ignores a pause", "effects,rate", "rate", "worker/effect_rate.go", "rate.Pause() > 0 || w.stopped()", "rate.Pause() < 0 || w.stopped()"},

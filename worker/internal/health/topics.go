@@ -23,6 +23,7 @@ var Texts = map[string]string{
 	"refusal":     "senders are turned away",
 	"rename":      "rows of a former name can't be moved",
 	"retention":   "deleting old claims doesn't keep up",
+	"rows":        "a message keeps losing its rows to other transactions",
 	"size":        "a message is too large for the database",
 	"start":       "a check of the start gets no answer",
 	"stuck":       "handlers are stuck",

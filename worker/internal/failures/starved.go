@@ -1,0 +1,83 @@
+package failures
+
+import (
+	"fmt"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Starved keeps track of the messages whose transactions always lose to other transactions. That costs
+// them no attempt, so only Health tells that they make no progress. The zero value is ready for use.
+type Starved struct {
+	any atomic.Bool // byID has had an entry
+
+	mu   sync.Mutex
+	byID map[string]starvation
+}
+
+type starvation struct {
+	times int
+	err   error
+	until time.Time
+}
+
+const (
+	// Replicas that compete for one row can make a message give up once or twice. That is no problem.
+	starvedTimes = 3
+
+	// A report ends this long after the message was due again, because another worker may have it now.
+	starvedGrace = time.Minute
+
+	maxStarved = 1000
+)
+
+// Add notes that a message has given up, and is tried again after delay.
+func (s *Starved) Add(id string, err error, delay time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.dropExpired()
+	if s.byID == nil {
+		s.byID = map[string]starvation{}
+	}
+
+	if old, known := s.byID[id]; known || len(s.byID) < maxStarved {
+		s.byID[id] = starvation{times: old.times + 1, err: err, until: time.Now().Add(delay + starvedGrace)}
+		s.any.Store(true)
+	}
+}
+
+// End is called for a message that was applied, or has failed for another reason.
+func (s *Starved) End(id string) {
+	if !s.any.Load() {
+		return
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.byID, id)
+}
+
+// Problem returns the error for Health, or nil.
+func (s *Starved) Problem() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.dropExpired()
+
+	var worst starvation
+	for _, st := range s.byID {
+		if st.times > worst.times {
+			worst = st
+		}
+	}
+	if worst.times < starvedTimes {
+		return nil
+	}
+	return fmt.Errorf("a message has waited %d times for its rows in vain: %w", worst.times, worst.err)
+}
+
+func (s *Starved) dropExpired() {
+	now := time.Now()
+	maps.DeleteFunc(s.byID, func(_ string, st starvation) bool { return now.After(st.until) })
+}
