@@ -73,7 +73,7 @@ func checks[Tx any]() []check[Tx] {
 	}, {
 		AtOnce, (*trial[Tx]).atOnce,
 		"Messages that are handled at the same time each take effect once.",
-		"The handler relies on rows that another message is changing, such as a count. Lock a row with FOR UPDATE before you read them, or let the UPDATE compute.",
+		"The handler relies on rows that another message is changing, such as a count, and its own lock or UPDATE doesn't cover them. First lock a row that both messages share, with FOR UPDATE, or let the UPDATE compute.",
 	}, {
 		InOneBatch, (*trial[Tx]).inOneBatch,
 		"Messages that share a transaction each take effect once.",

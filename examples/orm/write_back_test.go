@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"gorm.io/gorm"
+	"gorm.io/gorm/clause"
 	"gorm.io/gorm/logger"
 
 	"github.com/yekbar-go/yekbar"
@@ -25,6 +26,20 @@ func findAndSave(pool *sql.DB, d sqlstore.Dialect) map[string]handler {
 			db := gormIn(ctx, root, tx)
 			var stock Stock
 			if err := db.First(&stock, "id = ?", "tea").Error; err != nil {
+				return err
+			}
+			stock.Units--
+			return db.Save(&stock).Error
+		},
+
+		"GORM after a lock": func(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {
+			db := gormIn(ctx, root, tx)
+			if err := db.Clauses(clause.Locking{Strength: "UPDATE"}).Find(new([]Booking), "id = ?", m.ID).Error; err != nil {
+				return err
+			}
+
+			var stock Stock
+			if err := db.First(&stock, "units > 0").Error; err != nil {
 				return err
 			}
 			stock.Units--
@@ -84,6 +99,38 @@ func TestFindAndSaveLosesNoUpdate(t *testing.T) {
 				if err := pool.QueryRowContext(t.Context(), `SELECT units FROM stocks`).Scan(&units); err != nil || units != 0 {
 					t.Errorf("%s: 100 orders have left %d of 100 units: %v", name, units, err)
 				}
+			}
+		})
+	}
+}
+
+// No unique key has the units, so only the isolation level keeps a second row away.
+func TestFirstOrCreateMakesOneRow(t *testing.T) {
+	for _, d := range []database{onPostgreSQL, onMariaDB, onMySQL, onSQLite} {
+		t.Run(d.name, func(t *testing.T) {
+			t.Parallel()
+			pool, store := newShop(t, d)
+			root := must(gorm.Open(gormDialector(pool, d.dialect), &gorm.Config{Logger: logger.Discard}))
+			consumer := newConsumer(store, func(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {
+				return gormIn(ctx, root, tx).Where(Stock{Units: -int(m.Payload[0])}).Attrs(Stock{ID: m.ID}).FirstOrCreate(new(Stock)).Error
+			})
+
+			const rounds, handlers = 10, 8
+			for round := range byte(rounds) {
+				var all sync.WaitGroup
+				for i := range handlers {
+					all.Go(func() {
+						if _, err := consumer.Process(t.Context(), &yekbar.Message{ID: fmt.Sprint(round, "/", i), Payload: []byte{round + 1}}); err != nil {
+							t.Error(err)
+						}
+					})
+				}
+				all.Wait()
+			}
+
+			var rows int
+			if err := pool.QueryRowContext(t.Context(), `SELECT count(*) FROM stocks WHERE units < 0`).Scan(&rows); err != nil || rows != rounds {
+				t.Errorf("there are %d new rows, want %d: %v", rows, rounds, err)
 			}
 		})
 	}

@@ -67,7 +67,7 @@ func (t *transaction) AskCatalog(ctx context.Context, query string) ([][]string,
 	if errors.Is(err, sqlscan.ErrCannotAsk) {
 		return nil, err
 	}
-	return rows, statementError(ctx, "read the catalog", err)
+	return rows, statementError(ctx, sqlscan.ReadingCatalog, err)
 }
 
 // A catalogOf asks the catalog over a connection. Its queries pass no tracer.

@@ -110,7 +110,7 @@ func (t *transaction) AskCatalog(ctx context.Context, query string) ([][]string,
 	rows, err := t.guard.conn.AskCatalog(ctx, query)
 	if err != nil {
 		t.guard.noteFailure(query, err)
-		return nil, fmt.Errorf("sqlstore: read the catalog: %w", t.explain(err, t.guard.failure.class))
+		return nil, fmt.Errorf("sqlstore: %s: %w", sqlscan.ReadingCatalog, t.explain(err, t.guard.failure.class))
 	}
 	return rows, nil
 }

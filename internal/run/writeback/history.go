@@ -4,9 +4,10 @@ import "slices"
 
 // A history has the facts about the statements that a handler has sent for one message.
 type history struct {
-	reads    []read // in the order of the statements
-	distinct int    // how many reads dropRepeats has kept
-	inserted names
+	reads     []read // in the order of the statements
+	distinct  int    // how many reads dropRepeats has kept
+	inserted  names
+	temporary names
 
 	locked  bool
 	updated bool
@@ -60,7 +61,11 @@ func (h *history) add(u *Use, canChange bool, added []string) {
 		h.readsAtCommit = h.readsAtCommit || u.AtCommit
 	}
 
+	h.temporary.add(u.Temporary...)
 	for _, r := range u.Reads {
+		if !h.isShared(r.Table) {
+			continue
+		}
 		r.Lockable = r.Lockable && canChange
 		h.addRead(r, circumstances{
 			statement:  u.Statement,
@@ -74,7 +79,7 @@ func (h *history) add(u *Use, canChange bool, added []string) {
 
 	h.inserted.add(u.Inserts...)
 	h.locked = h.locked || u.Locks
-	h.updated = h.updated || len(u.Updates) > 0
+	h.updated = h.updated || slices.ContainsFunc(u.Updates, h.isShared)
 	h.unseen = h.unseen || u.Unseen
 }
 
@@ -96,7 +101,9 @@ func (h *history) addRead(r Read, c circumstances) {
 	}
 
 	c.afterUpdate = h.updated || h.unseen
-	c.inserted = h.inserted.matches(r.Table)
+
+	// A pool never shows the handler its own rows, so such a read isn't meant to count them.
+	c.inserted = c.route == inTransaction && h.inserted.matches(r.Table)
 	h.reads = append(h.reads, read{r, c})
 }
 
@@ -134,6 +141,8 @@ func (r *read) follow(u *Use, afterUpdate bool) {
 	r.conflictHidden = r.conflictHidden || (inserts && u.HidesConflict)
 	r.updated = r.updated || names(u.Updates).matches(r.Table)
 }
+
+func (h *history) isShared(table string) bool { return !slices.Contains(h.temporary, table) }
 
 func (h *history) hasRead(table string) bool {
 	return slices.ContainsFunc(h.reads, func(r read) bool { return r.Table == table })

@@ -169,7 +169,12 @@ func (r *read) needsGapLocks() bool {
 func (r *Read) takesLock(w write) bool {
 	// After waiting for its lock, a query returns the row's new values at the place of the old ones.
 	// And it doesn't return a row that was deleted and inserted again.
-	return r.Lockable && !slices.ContainsFunc(r.Sorts, w.assigned.matches) && !(w.deleted && w.inserted)
+	changes := w.assigned.matches
+	if r.SortsByKey {
+		changes = func(column string) bool { return slices.Contains(w.assigned, column) }
+	}
+	isReplaced := w.deleted && w.inserted
+	return r.Lockable && !isReplaced && !slices.ContainsFunc(r.Sorts, changes)
 }
 
 // A summary sums up the reads of a history. Each text is a statement, or "" if there is none.

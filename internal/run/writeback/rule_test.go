@@ -14,6 +14,8 @@ func useOf(step string) Use {
 		"find":   {Reads: []Read{{Table: table, ByKey: true, Lockable: true}}, TakesLock: true},
 		"read":   {Reads: []Read{{Table: table, Lockable: true}}, TakesLock: true},
 		"first":  {Reads: []Read{{Table: table, Lockable: true, Sorts: []string{"n"}}}, TakesLock: true},
+		"oldest": {Reads: []Read{{Table: table, Lockable: true, Sorts: []string{"id"}, SortsByKey: true}}, TakesLock: true},
+		"any":    {Updates: tables, Assigns: []string{Any}},
 		"join":   {Reads: []Read{{Table: table}, {Table: "other"}}},
 		"sum":    {Reads: []Read{{Table: table, Sum: true}}},
 		"late":   {Reads: []Read{{Table: table, Sum: true}}, AtCommit: true},
@@ -26,6 +28,7 @@ func useOf(step string) Use {
 		"insert": {Inserts: tables},
 		"ignore": {Inserts: tables, HidesConflict: true},
 		"upsert": {Inserts: tables, Updates: tables, HidesConflict: true},
+		"temp":   {Temporary: tables},
 		"unseen": {Unseen: true},
 	}[verb]
 	if !known {
@@ -45,6 +48,7 @@ var ruleTable = map[string][2]string{
 	"read b, update a":         {"usual", "usual"},
 	"update a, read a":         {"usual", "usual"},
 	"sum a | insert a":         {"usual", "usual"},
+	"temp a, insert a, sum a":  {"usual", "usual"},
 	"find a, insert a":         {"usual", "usual"},
 	"ignore a, find a":         {"usual", "usual"},
 	"lock a, update a":         {"usual", "usual"},
@@ -61,16 +65,17 @@ var ruleTable = map[string][2]string{
 	"find a, lock b, update b, update a": {"raised", "raised"},
 
 	// A sum, or a missing row.
-	"sum a, insert a":            {"serializable", "raised"},
-	"insert a, sum a, update b":  {"serializable", "raised"},
-	"read a, insert a":           {"serializable", "raised"},
-	"sum a, update a":            {"serializable", "raised"},
-	"sum a, update b, insert a":  {"serializable", "raised"},
-	"sum a, lock b, insert a":    {"serializable", "raised"},
-	"range a, insert a":          {"usual", "raised"},
-	"lock a, upsert a":           {"usual", "raised"},
-	"lock a, insert a":           {"usual", "usual"},
-	"insert a, late a, update b": {"serializable", "raised"},
+	"sum a, insert a":                   {"serializable", "raised"},
+	"insert a, sum a, update b":         {"serializable", "raised"},
+	"read a, insert a":                  {"serializable", "raised"},
+	"temp b, delete b, sum a, insert a": {"serializable", "raised"},
+	"sum a, update a":                   {"serializable", "raised"},
+	"sum a, update b, insert a":         {"serializable", "raised"},
+	"sum a, lock b, insert a":           {"serializable", "raised"},
+	"range a, insert a":                 {"usual", "raised"},
+	"lock a, upsert a":                  {"usual", "raised"},
+	"lock a, insert a":                  {"usual", "usual"},
+	"insert a, late a, update b":        {"serializable", "raised"},
 
 	// The handler relies on its lock.
 	"lock b, sum a, insert a":          {"usual", "usual"},
@@ -80,11 +85,13 @@ var ruleTable = map[string][2]string{
 	"unseen, sum a, insert a":          {"usual", "usual"},
 	"insert a, late a, lock b":         {"usual", "usual"},
 	"lock b, join a, update a":         {"usual", "raised"},
+	"lock b, first a, any a":           {"usual", "raised"},
 	"lock b, first a, update a":        {"usual", "raised"},
 
 	// A read gets a lock of its own.
 	"lock b, find a, update a":            {"locking", "locking"},
 	"lock b, first a, mark a":             {"locking", "locking"},
+	"lock b, oldest a, any a":             {"locking", "locking"},
 	"find a, lock a, update a":            {"locking", "locking"},
 	"find a, update a, lock b, sum c":     {"locking", "locking"},
 	"find a, lock b, update c, update a":  {"locking", "locking"},

@@ -96,6 +96,7 @@ func TestReadsThroughAPool(t *testing.T) {
 		{Snapshot, "pool find a, update a", "raised"},
 		{Snapshot, "pool find a, insert a", "usual"},
 		{Snapshot, "pool sum a, insert a", "refused"},
+		{Snapshot, "insert a, pool sum a", "usual"},
 		{Snapshot, "lock b, pool sum a, insert a", "usual"},
 		{Snapshot, "early find a, update a", "refused"},
 		{Chosen, "pool sum a, insert a", "usual"},

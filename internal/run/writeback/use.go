@@ -16,6 +16,8 @@ type Use struct {
 	Deletes []string // those of Updates whose rows it may delete
 	Assigns []string // the columns that it may change
 
+	Temporary []string // tables that it shows to be temporary, so that no other transaction sees them
+
 	HidesConflict bool // its INSERT doesn't fail if the key exists, as with ON CONFLICT
 	Locks         bool // it takes a lock, of rows or of anything else
 	Unseen        bool // it runs statements that nobody can read beforehand, which may take a lock
@@ -26,7 +28,10 @@ type Use struct {
 // A Read is one mention of a table that a statement reads.
 type Read struct {
 	Table string
-	Sorts []string // the columns of the statement's ORDER BY
+	Sorts []string // the columns of the statement's ORDER BY, if it can find several rows
+
+	// SortsByKey says that all Sorts belong to unique keys. Those change only if an UPDATE names them.
+	SortsByKey bool
 
 	Locked   bool // by the statement's own FOR UPDATE or the like
 	ByKey    bool // it finds its rows by a unique key

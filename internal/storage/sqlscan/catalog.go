@@ -55,6 +55,9 @@ type Asker interface {
 // ErrCannotAsk says that no query can be sent before the handler's statement.
 var ErrCannotAsk = errors.New("the catalog can't be read now")
 
+// ReadingCatalog stands before the error of an Asker.
+const ReadingCatalog = "read the catalog, which is needed unless Isolation is set"
+
 // Uses returns what a text does that a handler sends to a pool. With a nil Asker, or if that can't ask,
 // it goes by the text alone.
 func (c *Catalog) Uses(ctx context.Context, d schema.Dialect, sql string, asker Asker) ([]writeback.Use, error) {

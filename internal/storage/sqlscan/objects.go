@@ -13,6 +13,7 @@ type object struct {
 	keys       map[string][][]string // for each table of this name, the columns of its unique keys
 	parent     string                // the table of which it is a partition or an heir
 	unlockable bool                  // a locking clause could hide rows, or be refused
+	temporary  bool                  // the connection has a temporary table of this name
 	generated  []string              // the columns that the server changes by itself
 	triggers   []tableTrigger
 
@@ -21,6 +22,18 @@ type object struct {
 	routines    []routine
 	isAggregate bool
 	returnsSet  bool
+}
+
+// isTemporary reports whether the name stands for nothing but a temporary table.
+func (o *object) isTemporary() bool { return o.temporary && len(o.keys) == 0 && len(o.views) == 0 }
+
+// hasInKeys reports whether each of these columns is a part of a unique key.
+func (o *object) hasInKeys(columns []string) bool {
+	var inKeys []string
+	for _, keys := range o.keys {
+		inKeys = append(inKeys, slices.Concat(keys...)...)
+	}
+	return !slices.ContainsFunc(columns, func(column string) bool { return !slices.Contains(inKeys, column) })
 }
 
 // A routine is a function, a procedure or a prepared statement.
@@ -52,11 +65,11 @@ const (
 	anyChange = anyRead + `; REPLACE INTO ` + unknownPart
 )
 
-// keyOf returns the key of a name's object. Only MariaDB's catalog must be told the schema. On
+// keyOf returns the key of a name's object. Only MariaDB's catalog must be told where to look. On
 // PostgreSQL, an object stands for all schemas, because each transaction may have another search path.
 func keyOf(d schema.Dialect, name objectName) objectName {
 	if d != schema.MariaDB {
-		name.schema = ""
+		return objectName{name: name.name}
 	}
 	return name
 }
@@ -75,7 +88,8 @@ func objectsOf(d schema.Dialect, names []objectName, rows [][]string) map[object
 		if row[4] != "" {
 			list = strings.Split(fold(d, row[4]), ",")
 		}
-		if o := objects[objectName{fold(d, row[1]), fold(d, row[2])}]; o != nil {
+		name := objectName{schema: fold(d, row[1]), name: fold(d, row[2]), isRoutine: kind == "routine"}
+		if o := objects[keyOf(d, name)]; o != nil {
 			o.add(kind, text, list)
 		}
 	}
@@ -94,6 +108,8 @@ func (o *object) add(kind, text string, list []string) {
 		}
 		o.keys[text] = keys
 
+	case "temporary":
+		o.temporary = true
 	case "parent":
 		o.parent = text
 	case "unlockable":

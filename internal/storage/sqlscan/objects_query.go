@@ -1,7 +1,7 @@
 package sqlscan
 
 import (
-	"encoding/hex"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -13,47 +13,59 @@ import (
 // objectsQuery returns the query for the rows of objectsOf. It has no parameters, so it is one round
 // trip with most drivers. It needs no right beyond those of the handler's own statements.
 func objectsQuery(d schema.Dialect, names []objectName) string {
-	bySchema := map[string][]string{}
-	for _, name := range names {
-		bySchema[name.schema] = append(bySchema[name.schema], literal(d, name.name))
+	// The same names give the same text, which drivers keep prepared.
+	names = slices.SortedFunc(slices.Values(names), func(a, b objectName) int { return strings.Compare(a.name, b.name) })
+
+	switch d {
+	case schema.PostgreSQL:
+		return strings.ReplaceAll(objectsOfPostgreSQL, "{names}", literals(names, escapedString))
+	case schema.SQLite:
+		return strings.ReplaceAll(objectsOfSQLite, "{names}", literals(names, hexString))
 	}
 
 	var queries []string
-	for _, schemaName := range slices.Sorted(maps.Keys(bySchema)) {
-		slices.Sort(bySchema[schemaName]) // the same names give the same text, which drivers keep prepared
-		query := strings.ReplaceAll(objectsQueries[d], "{names}", strings.Join(bySchema[schemaName], ", "))
-
-		// MariaDB lists the files of one database for the first form, and of all databases for the second.
-		label, condition := "''", "$1 = DATABASE()"
-		if schemaName != "" {
-			label = "UNHEX(" + literal(d, schemaName) + ")"
-			condition = "HEX(LOWER($1)) = " + literal(d, schemaName)
+	tables := map[string][]objectName{} // by schema
+	for _, name := range names {
+		if name.isRoutine {
+			queries = append(queries, inSchema(routineOfMariaDB, name.schema, []objectName{name}))
+		} else {
+			tables[name.schema] = append(tables[name.schema], name)
 		}
-		if d == schema.MariaDB {
-			query = strings.ReplaceAll(query, "{schema}", label)
-			query = inSchema.ReplaceAllString(query, condition)
-		}
-		queries = append(queries, query)
+	}
+	for _, schemaName := range slices.Sorted(maps.Keys(tables)) {
+		queries = append(queries, inSchema(tablesOfMariaDB, schemaName, tables[schemaName]))
 	}
 	return strings.Join(queries, "\nUNION ALL\n")
 }
 
-// inSchema finds the conditions of objectsOfMariaDB that name a schema's column.
-var inSchema = regexp.MustCompile(`\{in (\w+)\}`)
-
-// literal returns a name as a string of SQL. Its meaning depends on no setting of the session.
-func literal(d schema.Dialect, name string) string {
-	if d == schema.PostgreSQL {
-		return "E'" + strings.NewReplacer(`\`, `\\`, `'`, `''`).Replace(name) + "'"
+// inSchema fills in a query for MariaDB. The schema "" is the connection's.
+func inSchema(query, schemaName string, names []objectName) string {
+	// MariaDB lists the files of one database for the first condition, and of all for the second.
+	condition := "$1 = DATABASE()"
+	if schemaName != "" {
+		condition = "HEX(LOWER($1)) = " + hexString(schemaName)
 	}
-	return "'" + strings.ToUpper(hex.EncodeToString([]byte(name))) + "'"
+
+	query = schemaCondition.ReplaceAllString(query, condition)
+	return strings.NewReplacer("{schema}", "X"+hexString(schemaName), "{names}", literals(names, hexString)).Replace(query)
 }
 
-var objectsQueries = map[schema.Dialect]string{
-	schema.PostgreSQL: objectsOfPostgreSQL,
-	schema.MariaDB:    objectsOfMariaDB,
-	schema.SQLite:     objectsOfSQLite,
+var schemaCondition = regexp.MustCompile(`\{in (\w+)\}`)
+
+// literals returns a list of strings in SQL. Both of its forms mean the same in every session.
+func literals(names []objectName, form func(string) string) string {
+	all := make([]string, len(names))
+	for i, name := range names {
+		all[i] = form(name.name)
+	}
+	return strings.Join(all, ", ")
 }
+
+func escapedString(s string) string {
+	return "E'" + strings.NewReplacer(`\`, `\\`, `'`, `''`).Replace(s) + "'"
+}
+
+func hexString(s string) string { return fmt.Sprintf("'%X'", s) }
 
 // objectsOfPostgreSQL reads the catalog by its indexes, so other tables and functions cost no time.
 // OFFSET 0 keeps the planner from turning a look into a scan.
@@ -74,6 +86,9 @@ const objectsOfPostgreSQL = `WITH RECURSIVE named AS (
   VALUES ('insert', 4, '3'), ('delete', 8 + 32, '4'), ('update', 16, '2')
 )
 SELECT 'table', '', name, oid::text, '' FROM named WHERE relkind <> 'v'
+UNION ALL
+SELECT 'temporary', '', relname::text, '', '' FROM pg_class
+WHERE relname = ANY (ARRAY[{names}]::name[]) AND relnamespace = pg_my_temp_schema() AND relkind = 'r'
 UNION ALL
 SELECT 'key', '', n.name, n.oid::text, (
   SELECT string_agg(attname::text, ',') FROM pg_attribute
@@ -143,11 +158,10 @@ UNION ALL
 SELECT 'routine', '', name, regexp_replace(statement, '^.*?\mPREPARE\M.*?\mAS\M', '', 'i'), ''
 FROM pg_prepared_statements WHERE name IN ({names})`
 
-// objectsOfMariaDB is for MySQL too. A role with only the rights to use a view or a routine doesn't get
-// its source, so the query returns the worst that the source could do. Without the right TRIGGER,
-// MySQL doesn't even list a table's triggers. The texts are binary, because UNION refuses some pairs
-// of collations.
-const objectsOfMariaDB = `SELECT 'key', {schema}, CAST(TABLE_NAME AS BINARY), CAST('' AS BINARY), CAST(GROUP_CONCAT(COALESCE(COLUMN_NAME, '?')) AS BINARY)
+// tablesOfMariaDB is for MySQL too. A role that may only use a view doesn't get its query, so the
+// answer is the worst that the query could do. Without the right TRIGGER, the role gets no triggers.
+// The texts are binary, because UNION refuses some pairs of collations.
+const tablesOfMariaDB = `SELECT 'key', {schema}, CAST(TABLE_NAME AS BINARY), CAST('' AS BINARY), CAST(GROUP_CONCAT(COALESCE(COLUMN_NAME, '?')) AS BINARY)
 FROM information_schema.STATISTICS
 WHERE {in TABLE_SCHEMA} AND HEX(LOWER(TABLE_NAME)) IN ({names}) AND NON_UNIQUE = 0
 GROUP BY TABLE_NAME, INDEX_NAME
@@ -163,12 +177,19 @@ WHERE {in TABLE_SCHEMA} AND HEX(LOWER(TABLE_NAME)) IN ({names})
 UNION ALL
 SELECT CAST(LOWER(EVENT_MANIPULATION) AS BINARY), {schema}, CAST(EVENT_OBJECT_TABLE AS BINARY), CAST(ACTION_STATEMENT AS BINARY), ''
 FROM information_schema.TRIGGERS
-WHERE {in EVENT_OBJECT_SCHEMA} AND HEX(LOWER(EVENT_OBJECT_TABLE)) IN ({names})
-UNION ALL
-SELECT 'routine', {schema}, CAST(ROUTINE_NAME AS BINARY), COALESCE(CAST(NULLIF(ROUTINE_DEFINITION, '') AS BINARY),
-  CASE SQL_DATA_ACCESS WHEN 'NO SQL' THEN '' WHEN 'READS SQL DATA' THEN '` + anyRead + `' ELSE '` + anyChange + `' END), ''
+WHERE {in EVENT_OBJECT_SCHEMA} AND HEX(LOWER(EVENT_OBJECT_TABLE)) IN ({names})`
+
+// routineOfMariaDB is for one name, because MariaDB would read all routines for a list. Here too, a
+// source that the role may not read counts as the worst, and Yekbar's own procedures as an INSERT.
+const routineOfMariaDB = `SELECT 'routine', {schema}, CAST(ROUTINE_NAME AS BINARY), CAST(CASE
+    WHEN ROUTINE_NAME LIKE '%outbox_add' OR ROUTINE_NAME LIKE '%outbox_add_bytes' THEN 'INSERT INTO outbox_messages'
+    WHEN ROUTINE_DEFINITION <> '' THEN ROUTINE_DEFINITION
+    WHEN SQL_DATA_ACCESS = 'NO SQL' THEN ''
+    WHEN SQL_DATA_ACCESS = 'READS SQL DATA' THEN '` + anyRead + `'
+    ELSE '` + anyChange + `'
+  END AS BINARY), ''
 FROM information_schema.ROUTINES
-WHERE {in ROUTINE_SCHEMA} AND HEX(LOWER(ROUTINE_NAME)) IN ({names})`
+WHERE {in ROUTINE_SCHEMA} AND ROUTINE_NAME = _utf8mb3 X{names}`
 
 // objectsOfSQLite lets each trigger fire at every change, because only its text has the event.
 const objectsOfSQLite = `WITH named AS (

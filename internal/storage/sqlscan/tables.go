@@ -17,6 +17,7 @@ type shape struct {
 	changes []change
 	calls   []objectName // all names before a parenthesis, so also some keywords
 	assigns []string     // the columns after SET
+	creates []string     // temporary tables
 
 	locks         bool
 	sums          bool // it has an aggregate or EXISTS
@@ -26,7 +27,10 @@ type shape struct {
 }
 
 // An objectName names a table or a routine, as the catalog spells it; see fold.
-type objectName struct{ schema, name string }
+type objectName struct {
+	schema, name string
+	isRoutine    bool
+}
 
 // A tableRef is one mention of a table that is read.
 type tableRef struct {
@@ -156,6 +160,7 @@ func (f *tableFinder) name(i int) {
 }
 
 func (f *tableFinder) call(name objectName) {
+	name.isRoutine = true
 	switch {
 	case isLockFunction(name.name):
 		f.locks = true
@@ -225,6 +230,9 @@ func (f *tableFinder) keyword(i int) {
 		if i == 0 || ts.isSign(i-1, "(") {
 			f.beginQuery()
 			f.beginList(reads)
+		} else if rest, _ := ts[i+1:].cut("if", "not", "exists"); (before == "temp" || before == "temporary") && len(rest) > 0 {
+			name, _ := f.nameAt(len(ts) - len(rest))
+			f.creates = append(f.creates, name.name)
 		}
 
 	case "join", "straight_join":

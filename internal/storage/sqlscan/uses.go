@@ -100,7 +100,7 @@ func (r *resolver) root(name objectName) string {
 
 // statement returns the uses of the routines that a statement calls, its own, and those of its triggers.
 func (r *resolver) statement(s *shape, ts tokenList, inCode bool) []writeback.Use {
-	own := writeback.Use{Locks: s.locks, HidesConflict: s.hidesConflict, Assigns: s.assigns}
+	own := writeback.Use{Locks: s.locks, HidesConflict: s.hidesConflict, Assigns: s.assigns, Temporary: s.creates}
 
 	called := r.calls(s, ts, inCode)
 	for i := range s.reads {
@@ -116,7 +116,7 @@ func (r *resolver) statement(s *shape, ts tokenList, inCode bool) []writeback.Us
 	if own.Locks && len(called) > 0 {
 		called = slices.Insert(called, 0, writeback.Use{Locks: true})
 	}
-	if own.Locks || len(own.Reads) > 0 || own.Writes() {
+	if own.Locks || len(own.Reads) > 0 || own.Writes() || len(own.Temporary) > 0 {
 		called = append(called, own)
 	}
 	return append(called, triggered...)
@@ -150,19 +150,12 @@ func (r *resolver) calls(s *shape, ts tokenList, inCode bool) (uses []writeback.
 // read adds a table, or the tables of a view, to own. It returns the uses of the view's routines.
 func (r *resolver) read(own *writeback.Use, s *shape, ref *tableRef, inCode bool) (called []writeback.Use) {
 	o := r.object(ref.objectName)
+	if o.isTemporary() {
+		own.Temporary = append(own.Temporary, ref.name)
+	}
 	if len(o.keys) > 0 || len(o.views) == 0 {
-		read := writeback.Read{Table: r.root(ref.objectName), Locked: ref.locked, ByKey: len(o.keys) > 0, Sum: s.sums}
-
-		// Tables of several schemas may have this name, and each must have the key.
-		fixed := ref.query.where.fixedColumns(r.dialect, inCode)
-		oneRow := read.ByKey
-		for _, keys := range o.keys {
-			byKey, one := ref.findsByKey(fixed, keys)
-			read.ByKey = read.ByKey && byKey
-			oneRow = oneRow && one
-		}
-		read.Sum = read.Sum && !oneRow
-		own.Reads = append(own.Reads, read)
+		byKey, oneRow := r.findsByKey(ref, inCode)
+		own.Reads = append(own.Reads, writeback.Read{Table: r.root(ref.objectName), Locked: ref.locked, ByKey: byKey, Sum: s.sums && !oneRow})
 	}
 
 	for _, definition := range o.views {
@@ -188,6 +181,21 @@ func (r *resolver) read(own *writeback.Use, s *shape, ref *tableRef, inCode bool
 	return called
 }
 
+// findsByKey is tableRef.findsByKey for all tables of a name. Each of them must have the key.
+func (r *resolver) findsByKey(ref *tableRef, inCode bool) (byKey, oneRow bool) {
+	tables := r.object(ref.objectName).keys
+	byKey = len(tables) > 0
+	oneRow = byKey
+
+	fixed := ref.query.where.fixedColumns(r.dialect, inCode)
+	for _, keys := range tables {
+		hasKey, hasOneRow := ref.findsByKey(fixed, keys)
+		byKey = byKey && hasKey
+		oneRow = oneRow && hasOneRow
+	}
+	return byKey, oneRow
+}
+
 // change adds a table, or the tables of a view, to own. It returns the uses of their triggers.
 func (r *resolver) change(own *writeback.Use, c change) (triggered []writeback.Use) {
 	// The loop adds the tables of views, which may be views again.
@@ -208,6 +216,9 @@ func (r *resolver) change(own *writeback.Use, c change) (triggered []writeback.U
 			own.Assigns = append(own.Assigns, writeback.Any)
 		}
 
+		if o.isTemporary() {
+			own.Temporary = append(own.Temporary, targets[i].name)
+		}
 		addChange(own, r.root(targets[i]), c.verb)
 		for _, t := range o.triggers {
 			if t.firesAt(c.verb, own.Assigns) {
@@ -309,8 +320,13 @@ func (r *resolver) offerLock(t *text, own *writeback.Use, s *shape, ts tokenList
 	sorts := ts.sorts(r.dialect)
 	for i := range s.reads {
 		ref := &s.reads[i]
-		own.Reads[i].Lockable = keepsRows && !r.object(ref.objectName).unlockable && s.isLockable(ref, ts)
-		own.Reads[i].Sorts = sorts
+		o := r.object(ref.objectName)
+		read := &own.Reads[i]
+		read.Lockable = keepsRows && !o.unlockable && s.isLockable(ref, ts)
+		if _, oneRow := r.findsByKey(ref, false); !oneRow || len(s.reads) > 1 {
+			read.Sorts = sorts
+			read.SortsByKey = o.hasInKeys(sorts)
+		}
 		t.aliases = append(t.aliases, ref.alias)
 	}
 }

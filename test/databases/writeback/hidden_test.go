@@ -90,7 +90,7 @@ func TestWriteBackThroughViewsAndRoutines(t *testing.T) {
 				"CREATE PROCEDURE set_units(n INT) UPDATE stock SET units = n WHERE id = 1", ""),
 			s.inDialect(
 				"CREATE FUNCTION get_units() RETURNS int RETURN ("+find+")",
-				"CREATE FUNCTION get_units() RETURNS INT READS SQL DATA RETURN ("+find+")", ""),
+				"CREATE FUNCTION Get_Units() RETURNS INT READS SQL DATA RETURN ("+find+")", ""),
 			s.inDialect(
 				"CREATE PROCEDURE take() LANGUAGE plpgsql AS 'DECLARE n int := get_units(); BEGIN PERFORM pg_sleep(0.001); IF n > 0 THEN CALL set_units(n - 1); END IF; END'",
 				"CREATE PROCEDURE take() BEGIN DECLARE n INT; SELECT units INTO n FROM stock; DO SLEEP(0.001); IF n > 0 THEN CALL set_units(n - 1); END IF; END", ""),
@@ -243,7 +243,7 @@ func TestAMigrationIsNoticedWhileTheConsumerRuns(t *testing.T) {
 		}
 
 		s.exec("CREATE OR REPLACE VIEW offer AS SELECT units FROM stock")
-		await.True(s.T, 2*time.Minute, "the handler is protected", func() bool {
+		await.True(s.TB, 2*time.Minute, "the handler is protected", func() bool {
 			must.Get(c.Process(s.Context(), messages(1)[0]))
 			return len(levels) > 0
 		})

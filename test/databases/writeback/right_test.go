@@ -366,3 +366,17 @@ func TestAWideReadCausesNoConflicts(t *testing.T) {
 		s.want("SELECT sum(shipped) FROM orders", orders)
 	})
 }
+
+// No other transaction sees a temporary table. At a raised level, these messages would lose at their hot row.
+func TestATemporaryTableNeedsNoProtection(t *testing.T) {
+	onEachStore(t, func(s *site) {
+		h := script(
+			"CREATE TEMPORARY TABLE IF NOT EXISTS staged (n INT)", "DELETE FROM staged", "INSERT INTO staged VALUES (1)",
+			"UPDATE stock SET units = units - (SELECT sum(n) FROM staged)", "DELETE FROM staged",
+		)
+		if calls := s.work(h, 1, messages(orders)); calls != orders {
+			s.Errorf("%d orders have needed %d calls", orders, calls)
+		}
+		s.wantTaken(orders)
+	})
+}

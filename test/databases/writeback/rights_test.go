@@ -47,7 +47,7 @@ func (s *site) asService() *site {
 		}
 	})
 
-	service := &site{T: s.T, target: to}
+	service := &site{TB: s.TB, target: to}
 	service.reopen()
 	return service
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // script returns a handler that sends statements. A SELECT returns a number, which later statements
-// have as {n}; without a row that is 0. {id} is the message's ID, and {serial} the number at its end.
+// have as {n}; without a row that is 0. {id} is the message's ID, and {serial} or $1 the number at its end.
 //
 // Some steps are special: "below 30" ends the handler unless {n} is below 30, and "Conn" calls that
 // method of pgx. "Conn: …" sends a statement through it, and "PgConn: …" does so past pgx's tracers.
@@ -23,6 +23,11 @@ func script(steps ...string) handler {
 		n := 0
 		for _, step := range steps {
 			step = strings.NewReplacer("{n}", strconv.Itoa(n), "{id}", m.ID, "{serial}", serialOf(m)).Replace(step)
+			var args []any
+			if strings.Contains(step, "$1") {
+				args = []any{must.Get(strconv.Atoi(serialOf(m)))}
+			}
+
 			first, rest, _ := strings.Cut(step, " ")
 			switch first {
 			case "below":
@@ -36,13 +41,13 @@ func script(steps ...string) handler {
 			case "PgConn:":
 				err = connOf(tx).PgConn().Exec(ctx, rest).Close()
 			case "SELECT", "WITH":
-				n, err = tx.number(ctx, step)
+				n, err = tx.number(ctx, step, args...)
 				if errors.Is(err, sql.ErrNoRows) {
 					err = nil
 				}
 				think()
 			default:
-				err = tx.exec(ctx, step)
+				err = tx.exec(ctx, step, args...)
 			}
 			if err != nil {
 				return err

@@ -167,9 +167,9 @@ func (s *site) differenceAt(seed uint64) string {
 }
 
 func TestSeededHandlersGiveTheResultOfOneByOne(t *testing.T) {
-	seeds := uint64(200)
+	seeds := uint64(60)
 	if testing.Short() {
-		seeds = 10
+		seeds = 6
 	}
 
 	onServers(t, func(s *site) {

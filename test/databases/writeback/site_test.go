@@ -40,6 +40,9 @@ const (
 	orders      = 100
 	connections = 8
 
+	// Each handler may need a second connection, for a read through the pool.
+	poolSize = 2*connections + 4
+
 	// pgxstoreName stands where the other targets have the name of a driver for sqlstore.
 	pgxstoreName = "pgxstore"
 )
@@ -126,7 +129,7 @@ func (to target) open(ctx context.Context) database {
 
 	d, _ := drivers.Find(to.Driver)
 	db := must.Get(sqlstore.Open(d.SQL, to.DSN))
-	db.SetMaxIdleConns(connections)
+	db.SetMaxIdleConns(poolSize)
 
 	var c sqlstore.Config
 	if to.ReadCommitted {
@@ -143,9 +146,8 @@ func (to target) open(ctx context.Context) database {
 }
 
 func (to target) openPgx(ctx context.Context) database {
-	// Each handler may need a second connection, for a read through the pool.
 	config := must.Get(pgxpool.ParseConfig(to.DSN))
-	config.MaxConns = 2*connections + 4
+	config.MaxConns = poolSize
 	pgxstore.Guard(config)
 	pool := must.Get(pgxpool.NewWithConfig(ctx, config))
 
@@ -165,15 +167,15 @@ func (to target) openPgx(ctx context.Context) database {
 
 // A site is a new database with a shop's tables. Its only article has 1,000 units.
 type site struct {
-	*testing.T
+	testing.TB
 	database
 	target target
 
 	concurrency int // of its workers; 0: connections
 }
 
-func newSite(t *testing.T, to target) *site {
-	s := &site{T: t, database: to.open(t.Context()), target: to}
+func newSite(t testing.TB, to target) *site {
+	s := &site{TB: t, database: to.open(t.Context()), target: to}
 	t.Cleanup(s.close)
 	s.exec(
 		"CREATE TABLE stock (id INT PRIMARY KEY, units INT NOT NULL)",
@@ -247,9 +249,9 @@ func onPostgreSQL(t *testing.T, test func(s *site)) {
 
 // run runs a part of a test, which has the site to itself and finds the tables as they were made.
 func (s *site) run(name string, test func(s *site)) {
-	s.Run(name, func(t *testing.T) {
+	s.TB.(*testing.T).Run(name, func(t *testing.T) {
 		s.exec("UPDATE stock SET units = 1000", "UPDATE shows SET sold = 0", "DELETE FROM seats")
-		test(&site{T: t, database: s.database, target: s.target})
+		test(&site{TB: t, database: s.database, target: s.target})
 	})
 }
 
@@ -303,10 +305,10 @@ func (s *site) statementConsumer(statement string) *yekbar.Consumer[querier] {
 
 // noWarnings returns a logger at whose warnings the test fails.
 func (s *site) noWarnings() *slog.Logger {
-	return slog.New(slog.NewTextHandler(failingWriter{s.T}, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	return slog.New(slog.NewTextHandler(failingWriter{s.TB}, &slog.HandlerOptions{Level: slog.LevelWarn}))
 }
 
-type failingWriter struct{ t *testing.T }
+type failingWriter struct{ t testing.TB }
 
 func (w failingWriter) Write(line []byte) (int, error) {
 	w.t.Errorf("the log has %s", line)

@@ -66,7 +66,7 @@ func TestAWriteBackGetsItsTurnBesideABacklog(t *testing.T) {
 			})
 		}
 
-		await.True(s.T, time.Minute, "the backlog is being applied", func() bool { return applied.Load() > 10 })
+		await.True(s.TB, time.Minute, "the backlog is being applied", func() bool { return applied.Load() > 10 })
 		s.work(script(find, find, find, save), 1, messages(3))
 		done.Store(true)
 		others.Wait()

@@ -2,9 +2,11 @@ package writeback_test
 
 import (
 	"context"
+	"database/sql"
 	"testing"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 )
@@ -49,7 +51,19 @@ func TestASumMissesNoRow(t *testing.T) {
 	})
 }
 
-func TestASumInATriggerOrACheck(t *testing.T) {
+// The procedure takes a lock and reads, but that is not the handler's business.
+func TestASumBesideTheOutboxProcedure(t *testing.T) {
+	t.Parallel()
+	drivers.MariaDBAndMySQL(t, func(t *testing.T, d drivers.Driver) {
+		s := newSite(t, target{Driver: d.Name, DSN: d.DSN(t)})
+		must.Succeed(t, sqlstore.New(s.pool.tx.(*sql.DB), d.Dialect, sqlstore.Config{}).InstallOutboxSQL(t.Context()))
+
+		s.work(script(countSeats, ifRoom, addSeat, "CALL yekbar_outbox_add('sold', '', '{}', NULL)"), 1, messages(2*capacity))
+		s.want(countSeats, capacity)
+	})
+}
+
+func TestASumInADefaultOrATrigger(t *testing.T) {
 	onPostgreSQL(t, func(s *site) {
 		s.exec(
 			`CREATE FUNCTION seats_sold() RETURNS int LANGUAGE sql AS 'SELECT count(*)::int FROM seats, pg_sleep(0.001)'`,

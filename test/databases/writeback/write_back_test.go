@@ -257,7 +257,7 @@ func TestTwoProcessesWriteBack(t *testing.T) {
 	onEachStore(t, func(s *site) {
 		var replicas []*subprocess.Process
 		for range 2 {
-			p := subprocess.Start(s.T, "replica", s.target)
+			p := subprocess.Start(s.TB, "replica", s.target)
 			must.Get(p.WaitLine(time.Minute, "ready"))
 			replicas = append(replicas, p)
 		}

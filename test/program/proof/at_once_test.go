@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/yekbar-go/yekbar"
+	"github.com/yekbar-go/yekbar/internal/probe/must"
 	"github.com/yekbar-go/yekbar/store/sqlstore"
 	"github.com/yekbar-go/yekbar/test/harness/drivers"
 	"github.com/yekbar-go/yekbar/yekbartest"
@@ -33,6 +34,38 @@ func TestYekbartestPassesAHandlerThatWritesBack(t *testing.T) {
 	drivers.These(t, []string{"pgx", "mysql"}, func(t *testing.T, d drivers.Driver) {
 		yekbartest.Run(t, sqlFixture(d, writeBack))
 	})
+}
+
+// These are the exceptions of rule 19. Each handler has a lock that keeps no other message away.
+func TestYekbartestFindsALockThatCoversTooLittle(t *testing.T) {
+	t.Parallel()
+	const save = "UPDATE stock SET units = %d - 1"
+	for name, statements := range map[string][2]string{
+		"a sum":         {"SELECT COUNT(*) FROM sales", "INSERT INTO sales VALUES ('%d')"},
+		"a view":        {"SELECT units FROM shelf", save},
+		"a join":        {"SELECT a.units FROM stock a JOIN stock b USING (units)", save},
+		"a missing row": {"SELECT 1 FROM sales WHERE id = 'first' UNION SELECT 0 ORDER BY 1 DESC", "INSERT INTO sales SELECT 'first' WHERE %d = 0"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h := func(ctx context.Context, c call) error {
+				_, lockErr := c.tx.number(ctx, "SELECT 1 FROM pg_advisory_xact_lock(hashtext('"+c.ID+"'))")
+				n, err := c.tx.number(ctx, statements[0])
+				return errors.Join(lockErr, err, c.tx.exec(ctx, fmt.Sprintf(statements[1], n)))
+			}
+
+			d := drivers.Named(t, "pgx")
+			f := fixture(d, h, inSQLTx, func(t testing.TB, _ string, db *sql.DB) (yekbar.Store[*sql.Tx], session) {
+				must.Get(db.ExecContext(t.Context(), "CREATE VIEW shelf AS SELECT * FROM stock"))
+				return sqlstore.New(db, d.Dialect, sqlstore.Config{}), session{}
+			})
+			f.Skip = otherThanAtOnce
+			err := yekbartest.Try(t, f)
+			if f, ok := errors.AsType[*yekbartest.Failure](err); !ok || f.Check != yekbartest.AtOnce {
+				t.Errorf("want the check %q to fail, got:\n%v", yekbartest.AtOnce, err)
+			}
+		})
+	}
 }
 
 // On a busy machine, one transaction begins or reads much later than the other.

@@ -49,9 +49,12 @@ func writeBack(ctx context.Context, c call) error {
 	return c.tx.exec(ctx, fmt.Sprint("UPDATE stock SET units = ", units-1))
 }
 
-// countAndSell stores how many sales there were before. Yekbar raises no isolation level for it,
-// because it updates another table than it has read.
+// countAndSell stores how many sales there were before. Yekbar takes its first UPDATE for a lock, but
+// that finds no row.
 func countAndSell(ctx context.Context, c call) error {
+	if err := c.tx.exec(ctx, "UPDATE stock SET units = 0 WHERE 1 = 0"); err != nil {
+		return err
+	}
 	sales, err := c.tx.number(ctx, "SELECT COUNT(*) FROM sales")
 	if err != nil {
 		return err
