@@ -255,17 +255,23 @@ func freshOf(claimed []yekbar.Claimed) []int {
 // In a handler of this store, fn may only read: see yekbar.ErrOutside.
 func (s *backend) InTx(ctx context.Context, fn func(ctx context.Context, tx *sql.Tx) error) error {
 	if handlertx.InHandlerOver(ctx, s.db) {
-		return s.unclaimedTx(ctx, beginOptions{forHandler: true}, ctx, fn)
+		return s.unclaimedTx(ctx, true /* inHandler */, fn)
 	}
 
 	return s.protectors.InTx(ctx, fn, func(ctx context.Context, fn func(context.Context, *sql.Tx) error) error {
-		return s.unclaimedTx(ctx, s.handlerOptions(ctx), nil, fn)
+		return s.unclaimedTx(ctx, false /* inHandler */, fn)
 	})
 }
 
-// unclaimedTx is one transaction of InTx. beside is the context of the handler that has called InTx, or nil.
-func (s *backend) unclaimedTx(ctx context.Context, o beginOptions, beside context.Context, fn func(context.Context, *sql.Tx) error) error {
+// unclaimedTx is one transaction of InTx. inHandler says that a handler of this store has called InTx.
+func (s *backend) unclaimedTx(ctx context.Context, inHandler bool, fn func(context.Context, *sql.Tx) error) error {
+	// In a handler, ctx leads to the protection of the handler's own transaction.
+	o := beginOptions{forHandler: true}
+	if !inHandler {
+		o = s.handlerOptions(ctx)
+	}
 	o.wait = defaultWait
+
 	return s.inHandlerTx(ctx, o, func(t *transaction) (commit bool, err error) {
 		if err := t.identify(); err != nil {
 			return false, err
@@ -273,8 +279,8 @@ func (s *backend) unclaimedTx(ctx context.Context, o beginOptions, beside contex
 		if err := t.useCatalog(""); err != nil {
 			return false, err
 		}
-		if t.guard != nil {
-			t.guard.beside = beside
+		if t.guard != nil && inHandler {
+			t.guard.beside = ctx
 		}
 		return true, t.offer(ctx, func(ctx context.Context) error { return fn(ctx, t.tx) })
 	})

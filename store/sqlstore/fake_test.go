@@ -108,7 +108,7 @@ func (f *fake) result(text string) driver.Rows {
 		return &fakeRows{f: f, values: []driver.Value{int64(7), "11.4.2-MariaDB", "11.4.2-MariaDB", "mariadb.org", "shop"}}
 	case strings.Contains(text, "PROCESSLIST"):
 		return &fakeRows{f: f, values: []driver.Value{int64(8), "ada", "127.0.0.1:1"}}
-	case text == "SHOW WARNINGS":
+	case text == "SHOW WARNINGS", strings.HasPrefix(text, "SELECT 'key'"), strings.HasPrefix(text, "SELECT 'routine'"), strings.Contains(text, "named AS"):
 		return &fakeRows{f: f}
 	case text == dbserver.GaleraQuery:
 		return &fakeRows{f: f, values: []driver.Value{"wsrep_on", "OFF"}}

@@ -182,3 +182,19 @@ func (s *isolationSpy) BeginTx(_ context.Context, o driver.TxOptions) (driver.Tx
 	s.level = sql.IsolationLevel(o.Isolation)
 	return nil, errors.ErrUnsupported
 }
+
+// QueryContext answers the question for the server's level with PostgreSQL's default.
+func (*isolationSpy) QueryContext(context.Context, string, []driver.NamedValue) (driver.Rows, error) {
+	return &oneText{"read committed"}, nil
+}
+
+// A oneText is a result with one value.
+type oneText struct{ text string }
+
+func (*oneText) Columns() []string { return []string{""} }
+func (*oneText) Close() error      { return nil }
+
+func (r *oneText) Next(row []driver.Value) error {
+	row[0] = r.text
+	return nil
+}

@@ -123,6 +123,6 @@ func (s *Series) lose(w *Watch, cause error) error {
 	}
 
 	// Only the text of the cause is kept. The handler may have marked it, as with Permanent.
-	return mark.As(mark.ErrStarved, fmt.Errorf("%w: the transaction has lost to others %d times in a row, %s: %v", //nolint:errorlint // see above
-		c.Transient, s.losses, w.explainLoss(), cause))
+	err := fmt.Errorf("%w: the transaction has lost to others %d times in a row, %s: %s", c.Transient, s.losses, w.explainLoss(), cause.Error())
+	return mark.As(mark.ErrStarved, err)
 }

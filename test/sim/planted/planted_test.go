@@ -32,7 +32,7 @@ var plantedBugs = []plantedBug{
 	{"a worker that has a turn ignores a pause", "effects,rate", "rate", "worker/effect_rate.go", "rate.Pause() > 0 || w.stopped()", "rate.Pause() < 0 || w.stopped()"},
 	{"an idle worker ignores that a message is due", "flaky", "liveness|progress", "worker/parked.go", "return due, keys ||", "return false, keys ||"},
 	{"a question and a call share a turn", "effects,rate,lose", "rate", "effect/ask.go", "if p.effect.rates != nil {", "if false {"},
-	{"a pause of all calls costs an attempt", "effects,rate", "attempts", "worker/internal/blame/blame.go", "case is(callerror.ErrThrottled):", "case false:"},
+	{"a pause of all calls costs an attempt", "effects,rate", "attempts", "worker/internal/blame/blame.go", "case is(callerror.ErrThrottled),", "case false,"},
 	{"the relay doesn't look for rows that were committed late", "outbox,slow,late", "liveness", "outbox/relay_recheck.go", "l.recheck.next(l.front, now)\n\tif !due {", "l.recheck.next(l.front, now)\n\tif !due || true {"},
 	{"a publication that timed out counts as sent", "outbox,slow,silent", "early sent", "outbox/relay_publish.go",
 		"\t\t\terrs[i] = err\n", "\t\t\tif !errors.Is(err, context.DeadlineExceeded) {\n errs[i] = err\n}\n"},
