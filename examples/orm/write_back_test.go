@@ -34,7 +34,7 @@ func findAndSave(pool *sql.DB, d sqlstore.Dialect) map[string]handler {
 
 		"GORM after a lock": func(ctx context.Context, tx *sql.Tx, m *yekbar.Message) error {
 			db := gormIn(ctx, root, tx)
-			if err := db.Clauses(clause.Locking{Strength: "UPDATE"}).Find(new([]Booking), "id = ?", m.ID).Error; err != nil {
+			if err := db.Clauses(clause.Locking{Strength: "UPDATE"}).Find(new([]Stock), "id = ?", m.ID).Error; err != nil {
 				return err
 			}
 

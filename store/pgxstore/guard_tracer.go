@@ -24,7 +24,7 @@ import (
 const (
 	takerKey    = "yekbar.taker"    // the context of the handler that has taken the connection
 	preparedKey = "yekbar.prepared" // the texts of prepared statements, by their names
-	txKey       = "yekbar.tx"       // the handlerTx of the store's last transaction on the connection
+	txKey       = "yekbar.tx"       // the handlerTx of the store's transaction on the connection
 	catalogKey  = "yekbar.catalog"  // for the statements of handlers that have taken the connection
 )
 

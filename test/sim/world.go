@@ -82,7 +82,7 @@ func newWorld(seed uint64) *world {
 		live: map[int]*process{}, downUntil: map[string]time.Time{}, hot: map[string]bool{}, items: map[string]*item{}, last: map[string]*item{},
 		deliveries: map[string][]*delivery{}, onCommit: map[any][]func(){}, evidence: map[string]*evidence{}, reached: map[string]bool{},
 		firedWith: map[string]*item{},
-		counter:   counter{open: map[any]*counterTx{}},
+		counter:   counter{open: map[any]*counterTx{}, deadlocked: map[string]bool{}},
 		trimming:  trimming{gotReading: map[int]bool{}},
 	}
 }

@@ -22,7 +22,8 @@ type counter struct {
 	value int
 	seats int // each is numbered by the count that its handler has seen
 
-	open map[any]*counterTx // by transaction
+	open       map[any]*counterTx // by transaction
+	deadlocked map[string]bool    // by name
 }
 
 // A counterTx is what a transaction has done with the counter.
@@ -41,7 +42,7 @@ type counterTx struct {
 func (c *counterTx) hasSnapshot() bool { return c.watch.Raised() != sql.LevelDefault }
 
 // errConflict is no message's failure.
-var errConflict = fmt.Errorf("%w: could not serialize access", yekbar.ErrTransient)
+var errConflict = fmt.Errorf("%w: a serialization failure or a deadlock", yekbar.ErrTransient)
 
 // beginCounter is called before BEGIN. It returns nil if the run has no counter.
 func (s store) beginCounter(ctx context.Context) *counterTx {
@@ -89,6 +90,8 @@ func (w *world) useCounter(tx any, name string) (end func(error), err error) {
 		err = errors.Join(c.watch.Admit("SELECT id FROM orders FOR UPDATE"), w.writeBack(c))
 	case 3:
 		err = w.countAndInsert(c)
+	case 4:
+		err = w.deadlockOnce(c, name)
 	}
 	return end, err
 }
@@ -138,6 +141,20 @@ func (w *world) countAndInsert(c *counterTx) error {
 		c.seats++
 	})
 	return nil
+}
+
+// deadlockOnce makes the first transaction of a message the victim of a deadlock.
+func (w *world) deadlockOnce(c *counterTx, name string) (err error) {
+	w.locked(func() {
+		if w.counter.deadlocked[name] {
+			return
+		}
+		w.counter.deadlocked[name] = true
+		w.occurred("a handler is the victim of a deadlock")
+		c.watch.Failed("40P01")
+		err = errConflict
+	})
+	return err
 }
 
 // commitCounter is called at COMMIT. c may be nil.

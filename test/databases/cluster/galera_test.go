@@ -220,18 +220,26 @@ func (g galera) testLag(t *testing.T) {
 func (g galera) testOrderedAdd(t *testing.T) {
 	shops, _ := g.newShops(t)
 	type box = *outbox.Outbox[*sql.Tx]
-	overtake := func(add func(box, context.Context, *sql.Tx, ...*yekbar.Message) error) error {
-		addAnd := func(s *shop, then func() error) error {
-			return s.store.InTx(t.Context(), func(ctx context.Context, tx *sql.Tx) error {
-				check(t, add(must.Get(outbox.New(s.store, outbox.Config{})), ctx, tx, &yekbar.Message{Topic: "orders", OrderingKey: "ann"}))
-				return then()
-			})
+
+	// runsWhenOvertaken lets another node commit during the first run of a transaction.
+	runsWhenOvertaken := func(add func(box, context.Context, *sql.Tx, ...*yekbar.Message) error) (runs int) {
+		addOn := func(s *shop, then func()) {
+			check(t, s.store.InTx(t.Context(), func(ctx context.Context, tx *sql.Tx) error {
+				err := add(must.Get(outbox.New(s.store, outbox.Config{})), ctx, tx, &yekbar.Message{Topic: "orders", OrderingKey: "ann"})
+				then()
+				return err
+			}))
 		}
-		return addAnd(shops[0], func() error { return addAnd(shops[1], func() error { return nil }) })
+		addOn(shops[0], func() {
+			runs++
+			if runs == 1 {
+				addOn(shops[1], func() {})
+			}
+		})
+		return runs
 	}
-	check(t, overtake(box.Add))
-	if err := overtake(box.AddOrdered); !errors.Is(err, yekbar.ErrTransient) {
-		t.Errorf("the transaction that was overtaken got %v, want a transient error", err)
+	if plain, ordered := runsWhenOvertaken(box.Add), runsWhenOvertaken(box.AddOrdered); plain != 1 || ordered < 2 {
+		t.Errorf("the transaction that was overtaken ran %d times with Add, and %d with AddOrdered; want a rerun only of the second", plain, ordered)
 	}
 }
 

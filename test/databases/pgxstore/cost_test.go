@@ -136,7 +136,10 @@ func checkRoundTrips(t *testing.T, s *shop, counter *trips.Counter) {
 		}
 		process(next(c.batch), yekbar.Applied) // checks the tables, prepares statements
 		ms := next(c.batch)
-		if got := process(ms, yekbar.Applied); got != c.trips {
+
+		// Once a second, a transaction reads the catalog again.
+		got := min(process(next(c.batch), yekbar.Applied), process(next(c.batch), yekbar.Applied), process(ms, yekbar.Applied))
+		if got != c.trips {
 			t.Errorf("%s takes %d round trips, want %d", c.name, got, c.trips)
 		}
 		if c.batch > 1 {

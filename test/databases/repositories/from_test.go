@@ -183,7 +183,9 @@ func (s site[Tx]) checkOutside() {
 		var seen [4]int
 		outside := yekbar.Outside(ctx)
 		for i, pair := range [][2]context.Context{{ctx, ctx}, {outside, ctx}, {ctx, outside}, {outside, outside}} {
-			s.is(s.from(pair[0]).scan(pair[1], "SELECT count(*) FROM bookings", &seen[i]), nil)
+			if err := s.from(pair[0]).scan(pair[1], "SELECT count(*) FROM bookings", &seen[i]); err != nil {
+				return err // the first run is stopped, because a count after an INSERT needs a higher level
+			}
 		}
 		if seen != [4]int{1, 0, 0, 0} {
 			s.Errorf("the uncommitted row was seen %v times, want only without Outside", seen)

@@ -88,7 +88,9 @@ func TestMariaDBRoundTrips(t *testing.T) {
 					c.want = c.onMySQL
 				}
 				process(0) // the first message also checks the tables
-				if got := process(c.batch); got != c.want {
+
+				// Once a second, a transaction reads the catalog again.
+				if got := min(process(c.batch), process(2*c.batch), process(3*c.batch)); got != c.want {
 					t.Errorf("%d round trips, want %d", got, c.want)
 				}
 			})

@@ -51,8 +51,8 @@ var handlerKinds = []struct {
 	{name: "locks a hot row", steps: []string{readHot + " FOR UPDATE", updateHot}},
 	{name: "writes back beside a program", steps: []string{readHot, updateHot}, beside: true},
 	{name: "locks beside a program", steps: []string{readHot + " FOR UPDATE", updateHot}, beside: true},
-	{name: "writes back one in 50 beside a program", steps: inOneOf50(""), beside: true},
-	{name: "locks one in 50 beside a program", steps: inOneOf50(" FOR UPDATE"), beside: true},
+	{name: "writes back one in 50 beside a program", steps: inOneOf50("goods", ""), beside: true},
+	{name: "locks one in 50 beside a program", steps: inOneOf50("goods", " FOR UPDATE"), beside: true},
 	{name: "transfers both ways", steps: transfer},
 	{name: "transfers with one handler", steps: transfer, handlers: 1},
 	{name: "looks by key before an INSERT", steps: []string{"SELECT 1 FROM wallets WHERE id = $1 + 5000", "INSERT INTO wallets VALUES ($1 + 5000)"}},
@@ -66,14 +66,15 @@ var handlerKinds = []struct {
 	{name: "updates and reads a hot row", steps: []string{"UPDATE wallets SET id = id WHERE id = $1 % 5000", readHot, "UPDATE goods SET units = 0 WHERE id = 2 + $1 % 4000"}},
 	{name: "reads a hot row in a view", steps: []string{"SELECT units FROM shelf WHERE id = 1", updateHot}},
 	{name: "reads a view beside a program", steps: []string{"SELECT units FROM shelf WHERE id = 1", updateHot}, beside: true},
+	{name: "reads a view one in 50 beside a program", steps: inOneOf50("shelf", ""), beside: true},
 }
 
 var transfer = []string{"UPDATE goods SET units = units - 1 WHERE id = 1 + $1 % 2", "UPDATE goods SET units = units + 1 WHERE id = 2 - $1 % 2"}
 
 // inOneOf50 returns the steps of a handler that has the row 1 for one message in 50.
-func inOneOf50(clause string) []string {
+func inOneOf50(table, clause string) []string {
 	const where = " WHERE id = 1 + $1 % 50 * 97"
-	return []string{"SELECT units FROM goods" + where + clause, "UPDATE goods SET units = units - 1" + where}
+	return []string{"SELECT units FROM " + table + where + clause, "UPDATE goods SET units = units - 1" + where}
 }
 
 // BenchmarkKindsOfHandlers reports how many messages a second each kind of handler applies.

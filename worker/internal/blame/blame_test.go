@@ -33,8 +33,9 @@ func TestBlame(t *testing.T) {
 	}{
 		{"the handler fails", fails, Evidence{}, counted},
 		{"it takes too long", yekbar.ErrTimeout, Evidence{}, counted},
-		{"it loses every deadlock", yekbar.ErrTransient, Evidence{}, counted},
-		{"it marks a deadlock as permanent", yekbar.Permanent(yekbar.ErrTransient), Evidence{}, counted},
+		{"it always loses its rows to others", mark.As(mark.ErrStarved, yekbar.ErrTransient), damning, Ruling{Fault: Message}},
+		{"it always meets a lock timeout", yekbar.ErrTransient, Evidence{}, counted},
+		{"it marks a lock timeout as permanent", yekbar.Permanent(yekbar.ErrTransient), Evidence{}, counted},
 		{"it tries to commit", &yekbar.BoundaryError{}, Evidence{}, counted},
 		{"it fails for every message", fails, broken, spared},
 

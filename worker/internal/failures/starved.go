@@ -1,7 +1,6 @@
 package failures
 
 import (
-	"fmt"
 	"maps"
 	"sync"
 	"sync/atomic"
@@ -13,8 +12,9 @@ import (
 type Starved struct {
 	any atomic.Bool // byID has had an entry
 
-	mu   sync.Mutex
-	byID map[string]starvation
+	mu     sync.Mutex
+	byID   map[string]starvation
+	inARow int // messages have given up since another one had a result
 }
 
 type starvation struct {
@@ -25,7 +25,8 @@ type starvation struct {
 
 const (
 	// Replicas that compete for one row can make a message give up once or twice. That is no problem.
-	starvedTimes = 3
+	starvedTimes  = 3
+	starvedInARow = 8
 
 	// A report ends this long after the message was due again, because another worker may have it now.
 	starvedGrace = time.Minute
@@ -42,6 +43,7 @@ func (s *Starved) Add(id string, err error, delay time.Duration) {
 		s.byID = map[string]starvation{}
 	}
 
+	s.inARow++
 	if old, known := s.byID[id]; known || len(s.byID) < maxStarved {
 		s.byID[id] = starvation{times: old.times + 1, err: err, until: time.Now().Add(delay + starvedGrace)}
 		s.any.Store(true)
@@ -57,6 +59,7 @@ func (s *Starved) End(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.byID, id)
+	s.inARow = 0
 }
 
 // Problem returns the error for Health, or nil.
@@ -71,10 +74,10 @@ func (s *Starved) Problem() error {
 			worst = st
 		}
 	}
-	if worst.times < starvedTimes {
+	if worst.times < starvedTimes && s.inARow < starvedInARow {
 		return nil
 	}
-	return fmt.Errorf("a message has waited %d times for its rows in vain: %w", worst.times, worst.err)
+	return worst.err
 }
 
 func (s *Starved) dropExpired() {
