@@ -68,7 +68,8 @@ func escapedString(s string) string {
 func hexString(s string) string { return fmt.Sprintf("'%X'", s) }
 
 // objectsOfPostgreSQL reads the catalog by its indexes, so other tables and functions cost no time.
-// OFFSET 0 keeps the planner from turning a look into a scan.
+// OFFSET 0 keeps the planner from turning a look into a scan. The arrays hide the number of rows from
+// it, because for a high estimate it would compile the query to machine code, which takes far longer.
 //
 // A view's query is put together from its dependencies, because pg_get_viewdef would lock its tables.
 // Objects below the OID 16384 are built in. Yekbar's own functions count only as writes, because
@@ -76,12 +77,15 @@ func hexString(s string) string { return fmt.Sprintf("'%X'", s) }
 const objectsOfPostgreSQL = `WITH RECURSIVE named AS (
   SELECT oid, relname::text AS name, relkind, relrowsecurity
   FROM pg_class
-  WHERE relname = ANY (ARRAY[{names}]::name[]) AND relkind IN ('r', 'p', 'v', 'm', 'f') AND relpersistence <> 't'
-), family (name, oid) AS (
+  WHERE oid = ANY (ARRAY(
+    SELECT oid FROM pg_class
+    WHERE relname = ANY (ARRAY[{names}]::name[]) AND relkind IN ('r', 'p', 'v', 'm', 'f') AND relpersistence <> 't'))
+), heirs (name, oid) AS (
   SELECT name, oid FROM named
   UNION
-  SELECT f.name, i.inhrelid
-  FROM family f, LATERAL (SELECT inhrelid FROM pg_inherits WHERE inhparent = f.oid OFFSET 0) i
+  SELECT name, unnest(ARRAY(SELECT inhrelid FROM pg_inherits WHERE inhparent = heirs.oid)) FROM heirs
+), family (name, oid) AS (
+  SELECT unnest(names), unnest(oids) FROM (SELECT array_agg(name), array_agg(oid) FROM heirs) h (names, oids)
 ), events (event, bits, rule) AS (
   VALUES ('insert', 4, '3'), ('delete', 8 + 32, '4'), ('update', 16, '2')
 )
