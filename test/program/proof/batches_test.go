@@ -193,7 +193,7 @@ const resetPostgreSQL = `DISCARD TEMP; DROP TABLE IF EXISTS booked, users, entri
 func (s shop[Tx]) checkBatches(t *testing.T, cases []batchCase, reset string, asStatements bool) {
 	for _, c := range cases {
 		var log strings.Builder
-		got, why := s.run(t, c, asStatements, yekbar.Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		got, why := s.run(t, c, asStatements, yekbar.Config{Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))})
 		if got != c.want {
 			t.Errorf("%s: the batch gave %q, want %q", c.name, got, c.want)
 		}
