@@ -22,7 +22,7 @@ type plantedBug struct {
 }
 
 var plantedBugs = []plantedBug{
-	{"a handler writes back at the usual level", "writeback", "lost update", "internal/run/writeback/rule.go", "case r.updated && !r.lockedLater:", "case false:"},
+	{"a handler writes back at the usual level", "writeback", "lost update", "internal/run/writeback/rule.go", "return f.level, f.level != Usual", "return f.level, f.level != Usual && f.level != Raised"},
 	{"a handler reads after its lock at the raised level", "writeback", "snapshot", "internal/run/writeback/rule.go", "	case f.reliesOnLock:", "	case false:"},
 	{"a read after a lock gets no lock of its own", "writeback", "lost update", "internal/run/writeback/rule.go", `if s.lockable != "" {`, "if false {"},
 	{"a count before an INSERT gets only a snapshot", "writeback", "missed row", "internal/run/writeback/rule.go", "return f.needs(s.risk, s.riskiest)", "return f.needs(Raised, s.riskiest)"},
