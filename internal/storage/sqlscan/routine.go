@@ -76,8 +76,9 @@ func (ts tokenList) builtText(doubleQuotes bool) string {
 
 // columnsOfNew returns the columns of NEW that a statement of a trigger may assign.
 func (ts tokenList) columnsOfNew(d schema.Dialect) (columns []string) {
+	selectsInto := ts.hasWord("into")
 	for i := range len(ts) - 2 {
-		isAssigned := ts.isSign(i+3, "=") || (ts.isSign(i+3, ":") && ts.isSign(i+4, "=")) || ts.hasWord("into")
+		isAssigned := ts.isSign(i+3, "=") || (ts.isSign(i+3, ":") && ts.isSign(i+4, "=")) || selectsInto
 		if ts.word(i) == "new" && ts.isSign(i+1, ".") && isAssigned {
 			columns = append(columns, fold(d, ts[i+2].text))
 		}
