@@ -11,9 +11,9 @@ require (
 	github.com/riverqueue/river v0.52.0
 	github.com/riverqueue/river/riverdriver/riverpgxv5 v0.52.0
 	github.com/riverqueue/river/rivertype v0.52.0
-	github.com/yekbar-go/yekbar v0.0.0-20270109233352-2ae312a0be78
-	github.com/yekbar-go/yekbar/broker/natsbroker v0.0.0-20270109233352-2ae312a0be78
-	github.com/yekbar-go/yekbar/store/pgxstore v0.0.0-20270109233352-2ae312a0be78
+	github.com/yekbar-go/yekbar v0.0.0-20270110122155-2d09416db762
+	github.com/yekbar-go/yekbar/broker/natsbroker v0.0.0-20270110122155-2d09416db762
+	github.com/yekbar-go/yekbar/store/pgxstore v0.0.0-20270110122155-2d09416db762
 )
 
 require (

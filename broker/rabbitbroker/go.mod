@@ -4,5 +4,5 @@ go 1.27.0
 
 require (
 	github.com/rabbitmq/amqp091-go v1.17.0
-	github.com/yekbar-go/yekbar v0.0.0-20270109233352-2ae312a0be78
+	github.com/yekbar-go/yekbar v0.0.0-20270110122155-2d09416db762
 )

@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/jackc/pgx/v5 v5.14.1
-	github.com/yekbar-go/yekbar v0.0.0-20270109233352-2ae312a0be78
+	github.com/yekbar-go/yekbar v0.0.0-20270110122155-2d09416db762
 )
 
 require (
