@@ -204,7 +204,8 @@ func joined(a, b map[objectName]*object) map[objectName]*object {
 }
 
 // lastResult finds what MariaDB and MySQL say about the previous statement.
-var lastResult = regexp.MustCompile(`(?i)row_count|found_rows|warning|error_count|diagnostics`)
+// It must not match a name of the user, because a pool's statement would then stay unresolved.
+var lastResult = regexp.MustCompile(`(?i)\b(row_count|found_rows)\s*\(|@@(\w+\.)?(warning|error)_count\b`)
 
 // readsLastResult reports whether a query that is sent before a text could change its result.
 func readsLastResult(d schema.Dialect, sql string) bool {

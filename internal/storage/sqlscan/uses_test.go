@@ -204,3 +204,16 @@ func TestACatalogAsksRarelyAndNoticesAMigration(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyTheServersOwnWordsPostponeTheCatalog(t *testing.T) {
+	for sql, want := range map[string]bool{
+		"UPDATE shows SET sold = ROW_COUNT ()":           true,
+		"INSERT INTO log VALUES (@@session.error_count)": true,
+		"SELECT send_warning(7)":                         false,
+		"SELECT error_count, row_count FROM diagnostics": false,
+	} {
+		if got := readsLastResult(schema.MariaDB, sql); got != want {
+			t.Errorf("%s: %v, want %v", sql, got, want)
+		}
+	}
+}
