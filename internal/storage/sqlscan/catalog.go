@@ -27,7 +27,7 @@ type Catalog struct {
 // An edition has the answers that a Catalog has got. Its objects are never changed.
 type edition struct {
 	objects map[objectName]*object
-	texts   *textCache
+	texts   *textCache[*text]
 
 	// Between these two times, one caller reads the objects again, while the others go on.
 	renewAt  time.Time
@@ -128,7 +128,7 @@ func readEdition(ctx context.Context, d schema.Dialect, names []objectName, aske
 	lasts := min(max(editionFactor*time.Since(began), minEdition), maxEdition)
 	return &edition{
 		objects:  objectsOf(d, names, rows),
-		texts:    new(textCache),
+		texts:    new(textCache[*text]),
 		renewAt:  began.Add(lasts),
 		expires:  began.Add(lasts + lasts/4),
 		renewing: new(atomic.Bool),
@@ -139,7 +139,7 @@ func readEdition(ctx context.Context, d schema.Dialect, names []objectName, aske
 // call of renew asks for the rest.
 func (c *Catalog) read(ctx context.Context, d schema.Dialect, sql string, asker Asker) (*text, error) {
 	if e := c.current.Load(); e != nil {
-		if t := e.texts.get(sql); t != nil {
+		if t, known := e.texts.get(d, sql); known {
 			return t, nil
 		}
 	}
@@ -162,14 +162,14 @@ func (c *Catalog) read(ctx context.Context, d schema.Dialect, sql string, asker 
 func (c *Catalog) complete(ctx context.Context, d schema.Dialect, sql string, asker Asker) (*text, error) {
 	e := c.current.Load()
 	if e == nil {
-		e = &edition{objects: map[objectName]*object{}, texts: new(textCache)}
+		e = &edition{objects: map[objectName]*object{}, texts: new(textCache[*text])}
 	}
 
 	known := e.objects
 	for {
 		t, missing := resolve(d, known, sql)
 		if len(missing) == 0 {
-			e.texts.put(sql, t)
+			e.texts.put(d, sql, t)
 			return t, nil
 		}
 		if asker == nil {
@@ -212,36 +212,17 @@ func readsLastResult(d schema.Dialect, sql string) bool {
 	return d == schema.MariaDB && lastResult.MatchString(sql)
 }
 
-// A textCache is like the cache of Statements.
-type textCache struct {
-	bySQL sync.Map
-	count atomic.Int64
-}
-
-func (c *textCache) get(sql string) *text {
-	known, _ := c.bySQL.Load(sql)
-	t, _ := known.(*text)
-	return t
-}
-
-func (c *textCache) put(sql string, t *text) {
-	if len(sql) <= maxCachedLength && c.count.Add(1) <= maxCached {
-		c.bySQL.Store(sql, t)
-	}
-}
-
 // withoutCatalog returns what a text does if all its names are tables without keys or triggers.
 func withoutCatalog(d schema.Dialect, sql string) *text {
-	cache := bareTexts[d]
-	t := cache.get(sql)
-	if t == nil {
+	t, known := bareTexts.get(d, sql)
+	if !known {
 		t, _ = resolve(d, nil, sql)
-		cache.put(sql, t)
+		bareTexts.put(d, sql, t)
 	}
 	return t
 }
 
-var bareTexts = map[schema.Dialect]*textCache{schema.PostgreSQL: {}, schema.MariaDB: {}, schema.SQLite: {}}
+var bareTexts textCache[*text]
 
 // Catalogs has what a store knows of its database's catalog. Each consumer has its own part, so that
 // it never waits for a look at another consumer's tables. The zero value is ready for use.

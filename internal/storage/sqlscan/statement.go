@@ -3,8 +3,6 @@ package sqlscan
 import (
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 
 	"github.com/yekbar-go/yekbar/store/schema"
 )
@@ -64,33 +62,15 @@ func (s Statement) What() string { return strings.Join(s.Words, " ") }
 // read in several ways, the statements that only occur in another reading follow.
 // Don't change the slice: other callers may get the same one.
 func Statements(d schema.Dialect, sql string) []Statement {
-	key := cacheKey{d, sql}
-	if known, ok := cache.Load(key); ok {
-		return known.([]Statement)
-	}
-	ss := scanAll(d, sql)
-	if len(sql) <= maxCachedLength && cached.Add(1) <= maxCached {
-		cache.Store(key, ss)
+	ss, known := scannedTexts.get(d, sql)
+	if !known {
+		ss = scanAll(d, sql)
+		scannedTexts.put(d, sql, ss)
 	}
 	return ss
 }
 
-// The cache has the results for the first texts. Most programs execute the same
-// texts again and again.
-var (
-	cache  sync.Map // cacheKey → []Statement
-	cached atomic.Int64
-)
-
-const (
-	maxCached       = 1000
-	maxCachedLength = 4096 // bytes of a text
-)
-
-type cacheKey struct {
-	dialect schema.Dialect
-	sql     string
-}
+var scannedTexts textCache[[]Statement]
 
 func scanAll(d schema.Dialect, sql string) []Statement {
 	first, rest := readings(d, sql)
