@@ -8,17 +8,17 @@ require (
 	github.com/jmoiron/sqlx v1.4.0
 	github.com/nats-io/nats.go v1.56.0
 	github.com/redis/go-redis/v9 v9.24.1
-	github.com/yekbar-go/yekbar v0.0.0-20270110122155-2d09416db762
-	github.com/yekbar-go/yekbar/broker/kafkabroker v0.0.0-20270110122155-2d09416db762
-	github.com/yekbar-go/yekbar/broker/mqttbroker v0.0.0-20270110122155-2d09416db762
-	github.com/yekbar-go/yekbar/broker/natsbroker v0.0.0-20270110122155-2d09416db762
-	github.com/yekbar-go/yekbar/broker/rabbitbroker v0.0.0-20270110122155-2d09416db762
-	github.com/yekbar-go/yekbar/broker/redisbroker v0.0.0-20270110122155-2d09416db762
-	github.com/yekbar-go/yekbar/broker/sqsbroker v0.0.0-20270110122155-2d09416db762
-	github.com/yekbar-go/yekbar/gormyekbar v0.0.0-20270110122155-2d09416db762
-	github.com/yekbar-go/yekbar/otelyekbar v0.0.0-20270110122155-2d09416db762
-	github.com/yekbar-go/yekbar/protoyekbar v0.0.0-20270110122155-2d09416db762
-	github.com/yekbar-go/yekbar/store/pgxstore v0.0.0-20270110122155-2d09416db762
+	github.com/yekbar-go/yekbar v0.0.0-20270110124008-4df5162352e4
+	github.com/yekbar-go/yekbar/broker/kafkabroker v0.0.0-20270110124008-4df5162352e4
+	github.com/yekbar-go/yekbar/broker/mqttbroker v0.0.0-20270110124008-4df5162352e4
+	github.com/yekbar-go/yekbar/broker/natsbroker v0.0.0-20270110124008-4df5162352e4
+	github.com/yekbar-go/yekbar/broker/rabbitbroker v0.0.0-20270110124008-4df5162352e4
+	github.com/yekbar-go/yekbar/broker/redisbroker v0.0.0-20270110124008-4df5162352e4
+	github.com/yekbar-go/yekbar/broker/sqsbroker v0.0.0-20270110124008-4df5162352e4
+	github.com/yekbar-go/yekbar/gormyekbar v0.0.0-20270110124008-4df5162352e4
+	github.com/yekbar-go/yekbar/otelyekbar v0.0.0-20270110124008-4df5162352e4
+	github.com/yekbar-go/yekbar/protoyekbar v0.0.0-20270110124008-4df5162352e4
+	github.com/yekbar-go/yekbar/store/pgxstore v0.0.0-20270110124008-4df5162352e4
 	go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp v0.73.0
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp v1.48.0

@@ -3,7 +3,7 @@ module github.com/yekbar-go/yekbar/gormyekbar
 go 1.27.0
 
 require (
-	github.com/yekbar-go/yekbar v0.0.0-20270110122155-2d09416db762
+	github.com/yekbar-go/yekbar v0.0.0-20270110124008-4df5162352e4
 	gorm.io/gorm v1.31.2
 )
 

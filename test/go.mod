@@ -22,15 +22,15 @@ require (
 	github.com/twmb/franz-go v1.22.6
 	github.com/twmb/franz-go/pkg/kadm v1.20.1
 	github.com/twmb/franz-go/pkg/kmsg v1.15.3
-	github.com/yekbar-go/yekbar v0.0.0-20270110122155-2d09416db762
-	github.com/yekbar-go/yekbar/broker/kafkabroker v0.0.0-20270110122155-2d09416db762
-	github.com/yekbar-go/yekbar/broker/mqttbroker v0.0.0-20270110122155-2d09416db762
-	github.com/yekbar-go/yekbar/broker/natsbroker v0.0.0-20270110122155-2d09416db762
-	github.com/yekbar-go/yekbar/broker/rabbitbroker v0.0.0-20270110122155-2d09416db762
-	github.com/yekbar-go/yekbar/broker/redisbroker v0.0.0-20270110122155-2d09416db762
-	github.com/yekbar-go/yekbar/broker/sqsbroker v0.0.0-20270110122155-2d09416db762
-	github.com/yekbar-go/yekbar/otelyekbar v0.0.0-20270110122155-2d09416db762
-	github.com/yekbar-go/yekbar/store/pgxstore v0.0.0-20270110122155-2d09416db762
+	github.com/yekbar-go/yekbar v0.0.0-20270110124008-4df5162352e4
+	github.com/yekbar-go/yekbar/broker/kafkabroker v0.0.0-20270110124008-4df5162352e4
+	github.com/yekbar-go/yekbar/broker/mqttbroker v0.0.0-20270110124008-4df5162352e4
+	github.com/yekbar-go/yekbar/broker/natsbroker v0.0.0-20270110124008-4df5162352e4
+	github.com/yekbar-go/yekbar/broker/rabbitbroker v0.0.0-20270110124008-4df5162352e4
+	github.com/yekbar-go/yekbar/broker/redisbroker v0.0.0-20270110124008-4df5162352e4
+	github.com/yekbar-go/yekbar/broker/sqsbroker v0.0.0-20270110124008-4df5162352e4
+	github.com/yekbar-go/yekbar/otelyekbar v0.0.0-20270110124008-4df5162352e4
+	github.com/yekbar-go/yekbar/store/pgxstore v0.0.0-20270110124008-4df5162352e4
 	go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp v0.73.0
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0

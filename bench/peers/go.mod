@@ -11,9 +11,9 @@ require (
 	github.com/riverqueue/river v0.52.0
 	github.com/riverqueue/river/riverdriver/riverpgxv5 v0.52.0
 	github.com/riverqueue/river/rivertype v0.52.0
-	github.com/yekbar-go/yekbar v0.0.0-20270110122155-2d09416db762
-	github.com/yekbar-go/yekbar/broker/natsbroker v0.0.0-20270110122155-2d09416db762
-	github.com/yekbar-go/yekbar/store/pgxstore v0.0.0-20270110122155-2d09416db762
+	github.com/yekbar-go/yekbar v0.0.0-20270110124008-4df5162352e4
+	github.com/yekbar-go/yekbar/broker/natsbroker v0.0.0-20270110124008-4df5162352e4
+	github.com/yekbar-go/yekbar/store/pgxstore v0.0.0-20270110124008-4df5162352e4
 )
 
 require (

@@ -8,7 +8,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/credentials v1.22.7
 	github.com/aws/aws-sdk-go-v2/service/sqs v1.55.6
 	github.com/aws/smithy-go v1.34.0
-	github.com/yekbar-go/yekbar v0.0.0-20270110122155-2d09416db762
+	github.com/yekbar-go/yekbar v0.0.0-20270110124008-4df5162352e4
 )
 
 require (

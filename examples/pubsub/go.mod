@@ -5,7 +5,7 @@ go 1.27.0
 
 require (
 	cloud.google.com/go/pubsub/v2 v2.10.0
-	github.com/yekbar-go/yekbar v0.0.0-20270110122155-2d09416db762
+	github.com/yekbar-go/yekbar v0.0.0-20270110124008-4df5162352e4
 	google.golang.org/api v0.319.0
 	google.golang.org/grpc v1.86.0
 )

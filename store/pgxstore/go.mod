@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/jackc/pgx/v5 v5.14.1
-	github.com/yekbar-go/yekbar v0.0.0-20270110122155-2d09416db762
+	github.com/yekbar-go/yekbar v0.0.0-20270110124008-4df5162352e4
 )
 
 require (
